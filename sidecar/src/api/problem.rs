@@ -469,7 +469,9 @@ impl From<ServiceFailure> for Problem {
             ServiceFailure::Service(ServiceError::NotAService(_))
             | ServiceFailure::NotReported(_) => Kind::NotAService,
             ServiceFailure::Service(_) | ServiceFailure::ForeignAddress(_) => Kind::InvalidRequest,
-            ServiceFailure::Storage(..) => Kind::DrainNotStored,
+            ServiceFailure::Storage(..) | ServiceFailure::MaintenanceNotStored(_) => {
+                Kind::DrainNotStored
+            }
         };
         Problem::new(kind, text)
     }

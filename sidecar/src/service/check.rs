@@ -50,6 +50,8 @@ pub(crate) struct Check {
     pub(crate) origin: Origin,
     /// The health until the first result, if the endpoint is listed meanwhile.
     pub(crate) initial: Option<AppHealth>,
+    /// Whether a warning lists an endpoint that has never passed, as in Consul.
+    pub(crate) trusts_warnings: bool,
     /// A service of Consul's API is removed once this check has failed for so long.
     pub(crate) deregister_after: Option<Duration>,
 
@@ -152,6 +154,7 @@ impl Check {
             origin,
             initial: initial.filter(|health| *health != AppHealth::Failing),
             deregister_after: None,
+            trusts_warnings: matches!(origin, Origin::Consul(_)),
             probe,
             host,
             port: fields

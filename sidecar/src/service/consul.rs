@@ -258,6 +258,7 @@ impl Renamed {
             origin,
         );
         let mut check = check.map_err(|error| self.restore(error))?;
+        check.trusts_warnings = true;
         check.deregister_after = after.map(|after| after.max(LEAST_DEREGISTER_AFTER));
         match (&mut check.host, &check.probe) {
             (None, Some(Probe::Http(_))) => {

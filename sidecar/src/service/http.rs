@@ -98,7 +98,16 @@ pub(super) fn parse(
     fields: &Fields<'_>,
     origin: Origin,
 ) -> Result<Option<(HttpProbe, Option<Target>)>, FieldError> {
-    let expected = "a path such as \"/healthz\" or \"https:/healthz\", or a URL without a user";
+    let authority = fields
+        .get("http")
+        .and_then(|url| url.as_str()?.split_once("://")?.1.split('/').next());
+    if authority.is_some_and(|text| text.contains('@')) {
+        return Err(fields.error(
+            "http",
+            "has credentials; send them in the header Authorization",
+        ));
+    }
+    let expected = "a path such as \"/healthz\" or \"https:/healthz\", or a URL";
     let url = fields.read("http", expected, |value| Url::parse(value.as_str()?))?;
     let (headers, trust) = (headers(fields)?, trust(fields)?);
     let follows_redirects = fields.switch("redirects")?;

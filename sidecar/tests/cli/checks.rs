@@ -236,3 +236,26 @@ fn a_check_follows_redirects_only_if_asked_to_and_keeps_its_headers_from_other_h
         "{request}"
     );
 }
+
+#[test]
+fn an_initial_health_does_not_apply_again_after_a_restart() {
+    let dir = TestDir::new();
+    let config = services(
+        &dir,
+        &[(
+            1,
+            "exec = 'exit 2', interval = '1h', initial = 'passing'".to_owned(),
+        )],
+    );
+    let mut agent = Agent::start_with(
+        &dir,
+        "n1",
+        &["--config", &config, "--data-dir", &dir.join("data")],
+    );
+    agent.wait_for_endpoints("s0 passing");
+    wait_for("the state of the checks", String::new, || {
+        fs::read(dir.join("data/checks")).ok()
+    });
+    agent.restart();
+    agent.wait_for_endpoints("s0 check-failed");
+}

@@ -268,3 +268,28 @@ fn a_caller_outside_the_subnets_is_pointed_to_the_setting() {
         "{text}"
     );
 }
+
+#[test]
+fn a_service_that_only_warns_is_listed_and_a_drain_is_its_maintenance() {
+    let dir = TestDir::new();
+    let (mut agent, (port, status)) = (start(&dir, "127.0.0.1"), crate::services::backend());
+    status.store(429, std::sync::atomic::Ordering::Relaxed);
+    let url = format!("http://localhost:{port}");
+    let check = json!({ "HTTP": url, "Interval": "1h", "SuccessBeforePassing": 3 });
+    for port in [80, 81] {
+        put(
+            &agent,
+            REGISTER,
+            &json!({ "Name": "a", "Port": port, "Check": check }).to_string(),
+        );
+        agent.wait_for_endpoints("a warning, file starting");
+    }
+    for (flags, state) in [
+        (&["drain", "--app=a"][..], "draining"),
+        (&["drain", "--app=a", "--off"], "warning"),
+    ] {
+        stdout(&mut agent.ask(flags));
+        agent.restart();
+        agent.wait_for_endpoints(&format!("a {state}, file starting"));
+    }
+}

@@ -593,6 +593,10 @@ fn all_checks_must_pass_and_details_outlast_a_new_address_and_a_restart() {
         assert!(!cluster.node(owner).is_draining());
     }
     web.service.address = Some([192, 0, 2, 7].into());
+    web.named_checks
+        .extend(web.check.map(|of| ("new".to_owned(), of)));
+    web.initial_health
+        .insert("new".to_owned(), AppHealth::Passing);
     cluster.update_service(owner, "web", &web).unwrap();
     stays(&mut cluster, ms(300), "n1 n2 n3");
     cluster.crash(owner);

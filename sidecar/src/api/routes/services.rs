@@ -235,7 +235,7 @@ impl Selection {
                 let endpoints = entries.flat_map(|entry| &entry.listing.endpoints);
                 let groups = endpoints
                     .chain(self.lost(snapshot))
-                    .filter(|endpoint| self.selects(endpoint))
+                    .filter(|endpoint| self.selects(endpoint) && endpoint.service.port != 0)
                     .map(target_group);
                 let mut text = Vec::new();
                 serde_json::Serializer::new(&mut text).collect_seq(groups)?;

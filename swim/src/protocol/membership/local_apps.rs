@@ -22,6 +22,8 @@ pub struct Registration {
     pub check: Option<Thresholds>,
     /// Further checks, by name. The worst of all counts. The empty name stands for `check`.
     pub named_checks: BTreeMap<String, Thresholds>,
+    /// The health with which checks begin, by name, so that adding one need not unlist the endpoint.
+    pub initial_health: BTreeMap<String, AppHealth>,
     /// The health that the app itself reports.
     pub health: AppHealth,
     /// The note of that report.
@@ -63,6 +65,7 @@ impl Registration {
             service,
             check: None,
             named_checks: BTreeMap::new(),
+            initial_health: BTreeMap::new(),
             health: AppHealth::Passing,
             note: String::new(),
             is_draining: false,
@@ -77,6 +80,7 @@ impl Registration {
                 .remove(&name)
                 .unwrap_or_else(|| CheckState::new(thresholds));
             check.thresholds = thresholds;
+            check.health = check.health.or(self.initial_health.get(&name).copied());
             (name, check)
         };
         self.named_checks
@@ -242,6 +246,7 @@ impl LocalApps {
             service: Service::clone(&endpoint.service),
             check: named_checks.remove(""),
             named_checks,
+            initial_health: BTreeMap::new(),
             health: endpoint.reported.0,
             note: endpoint.reported.1.to_string(),
             is_draining: endpoint.is_draining,

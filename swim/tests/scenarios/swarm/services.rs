@@ -68,7 +68,10 @@ pub(super) fn change(swarm: &mut Swarm, dice: &mut Dice) {
                     .is_ok(),
                 5 if cluster.node(pid).registration(&app).is_some() => {
                     cluster.set_maintenance(pid, dice.chance(0.2));
-                    let _ = cluster.update_service(pid, &app, &detailed("web", 80));
+                    let mut web = detailed("web", 80);
+                    web.initial_health
+                        .insert("ttl".to_owned(), *dice.pick(&AppHealth::ALL));
+                    let _ = cluster.update_service(pid, &app, &web);
                     let result = dice.pick(&[CheckResult::Passed, failed]).clone();
                     cluster
                         .report_named_check(pid, (&app, "ttl"), &result)

@@ -154,8 +154,11 @@ impl Checker {
         let subject = |plan: &Plan| (plan.check.probe.clone(), plan.host.clone(), plan.check.port);
         if plan.pid_file != self.plan.pid_file {
             (self.process, self.last) = (None, None);
-        } else if subject(&plan) != subject(&self.plan) || plan.endpoint != self.plan.endpoint {
+        } else if subject(&plan) != subject(&self.plan) {
             self.last = None;
+        }
+        if plan.endpoint != self.plan.endpoint {
+            (self.last, self.starting_since, self.passes) = (None, Some(Instant::now()), 0);
         }
         self.plan = plan;
     }
@@ -187,6 +190,7 @@ impl Checker {
         self.to.handle.catalog().counters.checks[health as usize].increment();
         if let CheckResult::Warned(note) = &result
             && !self.has_passed
+            && !self.plan.check.trusts_warnings
             && !self.was_listed()?
         {
             result = CheckResult::Failed(note.clone());

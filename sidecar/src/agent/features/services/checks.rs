@@ -8,8 +8,8 @@ use smol::Task;
 use smol::channel::{Receiver, Sender, bounded};
 
 use super::plan::Plan;
-use super::recent::Healths;
-use super::reporter::{Report, Reporter, result_of};
+
+use super::reporter::{Report, Reporter};
 use super::{ServiceFailure, Services, address, checker, heartbeats};
 use crate::agent::handle::Handle;
 use crate::catalog::{OwnService, SharedCatalog};
@@ -55,7 +55,7 @@ impl Checks {
     }
 
     /// A check that stays keeps its results, and also its schedule unless it checks something else.
-    pub(super) async fn apply(&mut self, handle: &Handle, spec: &ServiceSpec, earlier: &Healths) {
+    pub(super) fn apply(&mut self, handle: &Handle, spec: &ServiceSpec) {
         self.catalog.change_own_checks(|own| {
             if let Some(own) = own.services.get_mut(&spec.app) {
                 own.checks.clone_from(&spec.checks);
@@ -79,10 +79,7 @@ impl Checks {
                 .filter(|of| of.plan.check.ttl().is_some() == has_ttl)
             {
                 Some(running) => Some(running.following(plan)),
-                None => {
-                    Running::start(to(&id), plan, earlier.get(&id).copied().filter(|_| has_ttl))
-                        .await
-                }
+                None => Running::start(to(&id), plan),
             };
             self.running.extend(running.map(|running| (id, running)));
         }
@@ -100,26 +97,27 @@ impl Drop for Checks {
 }
 
 impl Running {
-    /// `None` if the attachment has ended, or the agent runs no tasks.
-    async fn start(to: Reporter, plan: Plan, earlier: Option<AppHealth>) -> Option<Running> {
+    /// `None` if the agent runs no tasks.
+    fn start(to: Reporter, plan: Plan) -> Option<Running> {
         let (handle, check) = (to.handle.clone(), &plan.check);
         let is_reported = matches!(check.probe, Some(Probe::Reported | Probe::Ttl(_)));
         let reports = is_reported.then(|| expect_reports(&to));
-        let first = earlier
-            .or(check.initial)
-            .map(|health| (health, String::new()));
-        if let Some(first) = &first {
-            for _ in 0..check.thresholds.successes {
-                to.report(result_of(first.clone()).1, None).await.ok()?;
-            }
-        }
+        let first = to.show(None).map(|health| (health, String::new()));
         let ((changes, changed), own) = (bounded(1), plan.clone());
         let _task = handle.spawn(async move {
             match (own.check.ttl(), reports) {
                 (Some(ttl), Some(reports)) => {
                     _ = heartbeats::run(to, (ttl, changed), reports, first).await
                 }
-                (_, reports) => checker::run(to, (own, changed), reports, first.is_some()).await,
+                (_, reports) => {
+                    checker::run(
+                        to,
+                        (own, changed),
+                        reports,
+                        first.is_some_and(|(health, _)| health != AppHealth::Failing),
+                    )
+                    .await
+                }
             }
         })?;
         Some(Running {

@@ -63,6 +63,9 @@ pub(crate) enum ServiceFailure {
     NotReported(String),
     #[error("cannot store the drain state in {}: {}; nothing was changed", .0.display(), .1)]
     Storage(PathBuf, io::Error),
+    /// The text of [`WriteError::Storage`].
+    #[error("{0}")]
+    MaintenanceNotStored(String),
 }
 
 /// A registered service, which is checked until this is dropped.
@@ -233,8 +236,17 @@ impl Handle {
         spec: &ServiceSpec,
         start: Start,
     ) -> Result<Serving, ServiceFailure> {
-        let (app, mut registration) = (spec.app.clone(), self.registration(spec));
-        let (is_new, mut ledger) = (matches!(start, Start::New), None);
+        let earlier = self
+            .feature::<Services>()
+            .recent
+            .earlier
+            .get(&spec.app)
+            .cloned();
+        let earlier = earlier
+            .filter(|_| !matches!(start, Start::New))
+            .unwrap_or_default();
+        let (app, mut registration) = (spec.app.clone(), self.registration(spec, &earlier));
+        let mut ledger = None;
         match start {
             Start::New => {}
             Start::Stored { is_draining } => registration.is_draining = is_draining,
@@ -254,19 +266,26 @@ impl Handle {
         if let Some(warning) = spec.dns_warning() {
             tracing::warn!(app = spec.app, warning, "service-not-in-dns");
         }
-        let earlier = self.feature::<Services>().recent.earlier.remove(&spec.app);
+        self.feature::<Services>().recent.earlier.remove(&spec.app);
         let mut checks = Checks::new(self, &spec.app, attached.attachment());
-        checks
-            .apply(self, spec, &earlier.filter(|_| !is_new).unwrap_or_default())
-            .await;
+        checks.apply(self, spec);
         Ok(Serving {
             attached,
             checks: Some(checks),
         })
     }
 
-    fn registration(&self, spec: &ServiceSpec) -> Registration {
+    /// Of the checks that have run before, one with a TTL keeps its health, and any other runs again.
+    fn registration(&self, spec: &ServiceSpec, earlier: &Healths) -> Registration {
         let mut registration = Registration::new(spec.service.clone());
+        for check in &spec.checks {
+            let health = earlier
+                .get(&check.id)
+                .map_or(check.initial, |health| check.ttl().and(Some(*health)));
+            registration
+                .initial_health
+                .extend(health.map(|health| (check.id.clone(), health)));
+        }
         let checks = self
             .plans(spec)
             .into_iter()
@@ -284,7 +303,16 @@ impl Handle {
         spec: &ServiceSpec,
         serving: &mut Serving,
     ) -> Result<(), ServiceFailure> {
-        let (app, mut registration) = (spec.app.clone(), self.registration(spec));
+        let earlier = self
+            .catalog()
+            .own_checks()
+            .services
+            .get(&spec.app)
+            .map(recent::healths);
+        let (app, mut registration) = (
+            spec.app.clone(),
+            self.registration(spec, &earlier.unwrap_or_default()),
+        );
         let update = move |node: &mut Node, now| {
             let (service, known) = (
                 &mut registration.service,
@@ -294,12 +322,16 @@ impl Handle {
                 .filter(|of| of.details.host.is_some() && of.details.host == service.details.host)
             {
                 service.address = known.address;
+                let resolved = node.check_state(&app, address::CHECK.0);
+                registration
+                    .initial_health
+                    .extend(resolved.map(|(health, _)| (address::CHECK.0.to_owned(), health)));
             }
             node.update_service(&app, &registration, now)
         };
         self.change_service(update).await?;
         if let Some(checks) = &mut serving.checks {
-            checks.apply(self, spec, &Healths::new()).await;
+            checks.apply(self, spec);
         }
         Ok(())
     }
@@ -309,6 +341,13 @@ impl Handle {
         app: String,
         is_draining: bool,
     ) -> Result<(), ServiceFailure> {
+        // The drain of a stored service is its maintenance, which is stored too.
+        let registry = self.feature::<Services>().registry.clone();
+        if let Some(registry) = registry {
+            registry
+                .set_maintenance(self, Some(app.clone()), is_draining)
+                .await?;
+        }
         self.change_service(move |node, now| node.drain_app(&app, is_draining, now))
             .await
     }
@@ -321,18 +360,8 @@ impl Handle {
         // A task of its own finishes even if the client disconnects.
         let task = self.spawn(async move {
             // A member in maintenance is shown as draining, so the same command ends both.
-            if let Some(registry) = registry.filter(|_| drain == Drain::Off)
-                && let Err(WriteError::Storage(path, error)) = registry
-                    .write(
-                        &handle,
-                        Write::Maintenance {
-                            app: None,
-                            reason: None,
-                        },
-                    )
-                    .await
-            {
-                return Err(ServiceFailure::Storage(path, error));
+            if let Some(registry) = registry.filter(|_| drain == Drain::Off) {
+                registry.set_maintenance(&handle, None, false).await?;
             }
             let _turn = match &file {
                 Some(file) => Some(file.store(drain).await?),

@@ -13,11 +13,13 @@ use super::Services;
 use crate::agent::blocking;
 use crate::agent::handle::Handle;
 use crate::agent::state_file::{self, Lasts, boot_id};
+use crate::catalog::OwnService;
 use crate::probe::resolver;
+use crate::service::Check;
 
 const MAX_BYTES: u64 = 4 << 20;
 
-/// The health of one app's TTL checks, by ID.
+/// The health of one app's checks that have a TTL or an initial health, by ID.
 pub(super) type Healths = BTreeMap<String, AppHealth>;
 
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -58,18 +60,25 @@ impl Handle {
     }
 }
 
+pub(super) fn healths(own: &OwnService) -> Healths {
+    let kept = own
+        .checks
+        .iter()
+        .filter(|check| check.ttl().is_some() || check.initial.is_some());
+    let health = |check: &Check| {
+        let result = own.results.get(&check.id).map(|(health, _)| *health);
+        Some((check.id.clone(), result.or(check.initial)?))
+    };
+    kept.filter_map(health).collect()
+}
+
 async fn keep(handle: Handle, path: PathBuf, mut stored: Contents, changed: Receiver<()>) {
     while changed.recv().await.is_ok() {
         let mut heartbeats = handle.feature::<Services>().recent.earlier.clone();
         for (app, own) in &handle.catalog().own_checks().services {
-            for check in own.checks.iter().filter(|check| check.ttl().is_some()) {
-                let health = own
-                    .results
-                    .get(&check.id)
-                    .map(|(health, _)| (check.id.clone(), *health));
-                heartbeats.entry(app.clone()).or_default().extend(health);
-            }
+            heartbeats.insert(app.clone(), healths(own));
         }
+        heartbeats.retain(|_, of| !of.is_empty());
         let contents = Contents {
             heartbeats,
             addresses: resolver::known(),

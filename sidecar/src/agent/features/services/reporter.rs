@@ -40,6 +40,12 @@ impl Reporter {
             node.report_named_check((&app, &id), attachment, &result, now)
         };
         handle.change_service(report).await?;
+        Ok(self.show(output))
+    }
+
+    /// Copies the node's state of the check to the list, and returns its health.
+    pub(super) fn show(&self, output: Option<&str>) -> Option<AppHealth> {
+        let handle = &self.handle;
         let state = handle.read(|node| {
             let (health, note) = node.check_state(&self.app, &self.id)?;
             Some((health, fit_note(output.unwrap_or(note)).into_owned()))
@@ -52,7 +58,7 @@ impl Reporter {
                 None => results.remove(&self.id),
             }
         });
-        Ok(health)
+        health
     }
 }
 

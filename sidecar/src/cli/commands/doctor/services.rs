@@ -36,6 +36,14 @@ pub(super) fn check(report: &StatusReport, all: &Result<Services, Error>) -> Vec
     };
     let endpoints = || all.iter().flat_map(|service| &service.endpoints);
     let own = || endpoints().filter(|endpoint| endpoint.member == report.status.name);
+    if !report.draining && own().any(|endpoint| endpoint.reason == "member-draining") {
+        let found = "a client of Consul's API has put this member into maintenance";
+        findings.push(Finding::warn(
+            "services",
+            found,
+            "to list its endpoints again, run `muster drain --off`",
+        ));
+    }
     for endpoint in own()
         .filter(|endpoint| endpoint.health == "failing" && endpoint.reason != "member-draining")
     {
@@ -49,7 +57,7 @@ pub(super) fn check(report: &StatusReport, all: &Result<Services, Error>) -> Vec
                 "if it should serve, run `muster drain --off --app {}`",
                 messages::shell_quote(&endpoint.app)
             ),
-            "check-failed" => {
+            "check-failed" if endpoint.port != 0 => {
                 format!(
                     "check that it runs, and that it listens on {}; then see its log",
                     endpoint.addr()

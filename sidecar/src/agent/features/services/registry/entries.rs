@@ -180,7 +180,10 @@ impl Entries {
                 reason,
             } => {
                 let entry = self.entry(handle, &app)?;
-                handle.drain_app(app, reason.is_some()).await?;
+                let is_on = reason.is_some();
+                handle
+                    .change_service(move |node, now| node.drain_app(&app, is_on, now))
+                    .await?;
                 entry.maintenance = reason;
                 entry.show_maintenance(handle);
             }

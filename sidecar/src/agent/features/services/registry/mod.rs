@@ -17,7 +17,7 @@ use smol::lock::{Mutex, Semaphore};
 use self::entries::Entries;
 use self::file::File;
 pub(crate) use self::write::{Write, WriteError};
-use super::Services;
+use super::{Detached, ServiceFailure, Services};
 use crate::agent::handle::Handle;
 
 /// The interval of [`Entries::review`].
@@ -59,7 +59,30 @@ impl Registry {
         }
     }
 
-    pub(super) async fn write(&self, handle: &Handle, write: Write) -> Result<(), WriteError> {
+    /// For a client of the socket. It does nothing for an app that is not registered here.
+    pub(super) async fn set_maintenance(
+        self: Rc<Registry>,
+        handle: &Handle,
+        app: Option<String>,
+        is_on: bool,
+    ) -> Result<(), ServiceFailure> {
+        let (own, write) = (
+            handle.clone(),
+            Write::Maintenance {
+                app,
+                reason: is_on.then(String::new),
+            },
+        );
+        let mut task = Detached(handle.spawn(async move { self.write(&own, write).await }));
+        if let Some(task) = &mut task.0
+            && let Err(error @ WriteError::Storage(..)) = task.await
+        {
+            return Err(ServiceFailure::MaintenanceNotStored(error.to_string()));
+        }
+        Ok(())
+    }
+
+    async fn write(&self, handle: &Handle, write: Write) -> Result<(), WriteError> {
         if let Write::Register { spec, .. } = &write {
             handle.admit(&spec.checks, None).await?;
         } else if let Write::RegisterCheck { check, .. } = &write {
