@@ -94,7 +94,7 @@ fn registrations_heartbeats_and_maintenance_survive_a_crash() {
     agent.running.wait();
     agent.start_again();
     agent.wait_for_endpoints("a member-draining, b draining, file member-draining");
-    assert_eq!(agent.status()["draining"], false);
+    assert_eq!(agent.status().get("draining"), None);
     stdout(&mut agent.ask(&["drain", "--off"]));
     agent.wait_for_endpoints(all);
     assert_eq!(get(&agent, "services"), services);

@@ -22,14 +22,19 @@ fn next_token(lines: &mut LockLines) -> u64 {
 fn a_thousand_clients_wait_for_one_lock_and_get_it_in_order() {
     let dir = TestDir::new();
     let (_agent, client) = client(&dir);
+    let wanted = WantedLock::new("deploy");
+    let mut holder = client.lock_lines(&wanted).expect("it may hold it");
+    let (release, released) = std::sync::mpsc::channel();
+    std::thread::spawn(move || holder.any(|_| released.try_recv().is_ok()));
+    // A waiter that does not read would be passed over.
     let request = |_| {
-        client
-            .lock_lines(&WantedLock::new("deploy"))
-            .expect("it may wait")
+        let mut lines = client.lock_lines(&wanted).expect("it may wait");
+        std::thread::spawn(move || next_token(&mut lines))
     };
-    let waiters: Vec<LockLines> = (0..=MANY).map(request).collect();
+    let waiters: Vec<_> = (0..MANY).map(request).collect();
     assert!(client.members(&[]).is_ok(), "short requests are served");
-    let tokens = waiters.into_iter().map(|mut lines| next_token(&mut lines));
+    release.send(()).expect("it holds the lock");
+    let tokens = waiters.into_iter().map(|waiter| waiter.join().unwrap());
     assert!(tokens.collect::<Vec<u64>>().is_sorted_by(|a, b| a < b));
 }
 

@@ -15,7 +15,10 @@ pub(super) fn health(one: &Instance<'_>, all: &OwnChecks) -> Value {
 
 /// A service with only Muster's usual check has the combined one, which also shows a drain.
 pub(super) fn of_service(one: &Instance<'_>, all: &OwnChecks) -> Vec<Value> {
-    let is_usual = |own: &&OwnService| matches!(&own.checks[..], [only] if only.id == one.check_id() && !matches!(only.origin, Origin::Consul(_)));
+    let is_usual = |own: &&OwnService| match &own.checks[..] {
+        [only] => only.id == one.check_id() && !matches!(only.origin, Origin::Consul(_)),
+        _ => false,
+    };
     let Some(own) = all
         .services
         .get(&*one.endpoint.app)
