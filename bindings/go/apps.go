@@ -28,7 +28,7 @@ type appKey struct{ socket, name string }
 
 // AttachOptions makes an app an endpoint of a service.
 type AttachOptions struct {
-	// Port is the endpoint's port, or [NoPort]. The other options require it.
+	// Port is the endpoint's port. The other options require it, or NoPort.
 	Port int
 	// Service is the service's name. The default is the app's.
 	Service string
@@ -40,10 +40,9 @@ type AttachOptions struct {
 	Check Check
 	// Checks are several, in place of the default one. The worst result counts.
 	Checks []Check
+	// NoPort makes the app an endpoint although Port is 0.
+	NoPort bool
 }
-
-// NoPort is the port of an endpoint that accepts no connections. Lists show it as 0.
-const NoPort = -1
 
 // Check is a health check, which the local agent runs. Zero values select the agent's defaults.
 type Check struct {
@@ -137,14 +136,14 @@ func (o AttachOptions) document() any {
 	for _, c := range o.Checks {
 		wanted.Checks = append(wanted.Checks, orZero(c.document()))
 	}
-	if o.Port != NoPort {
+	if !o.NoPort {
 		return wanted
 	}
 	// The outer field hides the inner one, and is sent although it is zero.
 	return struct {
 		attach
 		Port int `json:"port"`
-	}{attach: wanted}
+	}{wanted, o.Port}
 }
 
 // Attachment returns the number of the current attachment, which can change when the agent

@@ -42,7 +42,7 @@ func TestLiveListsStayReadableWhileTheAgentRestarts(t *testing.T) {
 
 func TestAHeartbeatListsAnEndpointWithoutAPort(t *testing.T) {
 	ctx, client, _ := setUp(t)
-	options := &muster.AttachOptions{Port: muster.NoPort, Checks: []muster.Check{{TTL: time.Hour}}}
+	options := &muster.AttachOptions{NoPort: true, Checks: []muster.Check{{TTL: time.Hour}}}
 	app := must(client.Attach(ctx, "job", options))
 	defer app.Close()
 	check(app.Heartbeat(ctx, "warning", "late"))
