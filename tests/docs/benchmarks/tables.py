@@ -145,21 +145,6 @@ def fleet(results: Results) -> str:
     return repeated_report("tests/bench/fleet", results).replace(", this release |", " members |")
 
 
-def fleet_against_earlier(results: Results) -> str:
-    """Divides by the figures of the last release, because `fleet` has the absolute ones."""
-
-    def divided(found: re.Match[str]) -> str:
-        header, _, *rows = ([cell.strip() for cell in line.split("|")[1:-1]] for line in found[0].splitlines())
-        sizes = [f"{size.removesuffix(', this release')} members" for size in header[1:3]]
-        ratios = []
-        for label, *cells in rows:
-            small, large, _growth, earlier_small, earlier_large = (float(cell.replace(",", "")) for cell in cells[:5])
-            ratios.append([label.partition(" (")[0], f"{small / earlier_small:.2f}", f"{large / earlier_large:.2f}"])
-        return table(["", *sizes], ratios)
-
-    return re.sub(r"^\|.*(\n\|.*)+", divided, repeated_report("tests/bench/fleet", results), flags=re.MULTILINE)
-
-
 def shards(results: Results) -> str:
     """The manual shows only measurements, so this omits the column `Target` if the results have it."""
     text = repeated_report("tests/system/shards/run", results)
@@ -167,8 +152,7 @@ def shards(results: Results) -> str:
 
 
 def thousand(results: Results) -> str:
-    """Omits the rows about forming, which has its own table."""
-    return re.sub(r"^\|.* until .*\n", "", report(results.output("tests/bench/thousand")), flags=re.MULTILINE)
+    return report(results.output("tests/bench/thousand"))
 
 
 def runs(results: Results, command: str, pattern: str) -> dict[str, list[list[float]]]:
@@ -221,10 +205,17 @@ def idle_traffic(results: Results) -> str:
 
 
 def mass_failure(results: Results) -> str:
-    found = simulations(results, "crash|crash-host", r"every member, worst.* (\S+)$", r"received in a second.* (\S+)$")
+    """A death that was never detected has no time, so the counts stand beside the times."""
+    columns = {
+        "Deaths": "member faults",
+        "Known to all members": "detected by every member",
+        "Runs that lost the quorum": "ended without quorum",
+        "Slowest of the known deaths (s)": "every member, worst",
+        "Peak bytes/s received by one member": "received in a second",
+    }
+    found = simulations(results, "crash|crash-host", *(rf"{line}.* (\S+)$" for line in columns.values()))
     names = {"crash": "processes killed", "crash-host": "hosts off"}
-    header = ["Failure", "Time until all members know, worst run (s)", "Peak bytes/s received by one member"]
-    return table(header, ([names[label], seconds, peak] for label, _, seconds, peak in found))
+    return table(["Failure", *columns], ([names[label], *cells] for label, _, *cells in found))
 
 
 def simulator(results: Results) -> str:
@@ -249,10 +240,7 @@ TABLES: dict[str, tuple[Callable[[Results], str], str]] = {
     "calls": (calls, "calls"),
     "latency": (latency, "calls"),
     "fleet": (fleet, "fleet"),
-    "fleet-earlier": (fleet_against_earlier, "fleet-earlier"),
-    "clients": (lambda results: repeated_report("tests/bench/clients", results), "clients"),
     "thousand": (thousand, "thousand"),
-    "forming": (lambda results: repeated_report("tests/bench/thousand", results), "forming"),
     "services": (lambda results: repeated_report("tests/system/services/run", results), "services"),
     "registration": (lambda results: repeated_report("tests/system/services/run", results), "registration"),
     "shards": (shards, "shards"),

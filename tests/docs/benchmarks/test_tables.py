@@ -42,8 +42,8 @@ class Comparisons(unittest.TestCase):
             with self.assertRaisesRegex(ValueError, "needs 3 runs"):
                 tables.repeated_report("run", report(note))
 
-    def test_the_comparison_of_fleets_repeats_no_absolute_figure(self):
-        header = "|  | 5, this release | 50 | Ratio | 5, last release | 50 | Ratio |\n|---|"
-        results = Results(f"\n$ tests/bench/fleet\nRepetitions: 3.\n{header}\n| Join (ms) | 3 | 600 | 200 | 2 | 2,400 | 1,200 |\n")
-        compare, _ = tables.TABLES["fleet-earlier"]
-        self.assertIn("| | 5 members | 50 members |\n|---|---|---|\n| Join | 1.50 | 0.25 |", compare(results))
+    def test_a_run_without_a_quorum_is_reported(self):
+        lines = "member faults 600", "detected by every member 500", "runs that ended without quorum 1"
+        output = "\n".join(["== crash 1000", *lines, "every member, worst (s) 0.1", "received in a second, peak 9"])
+        text = tables.mass_failure(Results(f"\n$ muster simulate\n{output}\n"))
+        self.assertIn("| processes killed | 600 | 500 | 1 | 0.1 | 9 |", text)
