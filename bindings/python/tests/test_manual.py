@@ -1,8 +1,8 @@
 """Runs the manual's samples against a cluster of two members.
 
-The samples in `install.md`, `python.md` and `quickstart.md` have their own tests,
+The samples in `install.md`, `moving.md`, `python.md` and `quickstart.md` have their own tests,
 and so have the recipes in `locks.md`. The quickstart covers the commands in `cluster.md`. `containers.md`
-needs third-party Docker images or Kubernetes. The `dig` and `consul` commands in `services.md` are
+needs third-party Docker images or Kubernetes. The `dig` and `consul` commands are
 not run here. The tests of pages that use curl are marked `system`.
 """
 
@@ -23,7 +23,7 @@ from support import Output, Programs, Sidecar, Web
 from testbed.wait import eventually
 
 DOCS = Path(os.environ["MUSTER_ROOT"]) / "docs"
-ELSEWHERE = {"cluster", "containers", "install", "python", "quickstart"}
+ELSEWHERE = {"cluster", "containers", "install", "moving", "python", "quickstart"}
 READY = "until muster status --quiet 2>/dev/null; do :; done"
 
 
@@ -317,6 +317,20 @@ def test_tutorial(trio: List[Sidecar], programs: Programs, tmp_path: Path) -> No
         (tmp_path / f"dev/n{number}.sock").symlink_to(sidecar.socket)
     script = f"DIR=dev PATH={Path(sys.executable).parent}:$PATH\n" + samples("tutorial")[0]
     Host(tmp_path, programs, trio[0]).start(script).wait_for("done 50 ")
+
+
+@pytest.mark.system
+def test_consul(cluster: Callable[..., Sidecar], programs: Programs, tmp_path: Path) -> None:
+    services = tmp_path / "consul.d"
+    services.mkdir()
+    (services / "web.hcl").write_text(*samples("consul", "hcl"))
+    agent, register, _, query, doctor = (one.replace("/etc/consul.d", str(services)) for one in samples("consul"))
+    host = Host(tmp_path, programs, cluster("m1", *agent.replace("127.0.0.1", "127.0.0.1:0").split()[2:]))
+    address = json.loads(host.run("muster status --output json"))["consul_http"]
+    assert host.run(register.replace("127.0.0.1:8500", address)) == ""
+    assert [one.app for one in host.sidecar.client().service("api", wait=20)] == ["api-1"]
+    eventually(lambda: host.run(query.replace("127.0.0.1:8500", address)) == "[]")
+    assert "web-1" in host.run(doctor)
 
 
 def test_no_page_is_forgotten() -> None:

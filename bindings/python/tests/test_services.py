@@ -211,7 +211,7 @@ def test_an_invalid_registration_is_explained(client: muster.Client) -> None:
         ({"service": b"web"}, muster.UsageError, "service is b'web'"),
         ({"check": "/healthz"}, muster.Refused, "http:/PATH"),
         ({"check": muster.Check(interval=0.01)}, muster.Refused, "check.interval .*100ms"),
-        ({"check": muster.Check(timeout=301)}, muster.Refused, "check.timeout .*5m"),
+        ({"check": muster.Check(timeout=3601)}, muster.Refused, "check.timeout .*1h"),
         ({"port": 65536}, muster.Refused, "from 0 to 65535"),
         ({"port": None, "tags": ["v2"]}, muster.Refused, "port is missing"),
         ({"address": "127.0.0.1:80"}, muster.Refused, "without a port"),

@@ -126,7 +126,7 @@ fn values_that_make_no_sense_are_refused_without_an_agent() {
         ("--check ping", 2, "a check must be"),
         ("--check http://me:secret@db/", 2, "has credentials"),
         ("--check tcp:1 --check-failures 0", 2, "1..=1000"),
-        ("--check tcp:1 --check-interval 0s", 2, "100ms to 7days"),
+        ("--check tcp:1 --check-interval 0s", 2, "100ms to 1h"),
         ("--check-timeout 1s", 2, "--check"),
         ("--watchdog 0s", 2, "100ms to 1day"),
         ("--start-timeout 1m", 2, "--watchdog"),

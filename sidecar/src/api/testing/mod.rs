@@ -107,6 +107,13 @@ impl World {
         World::with(capacity, Config::local(), PersistentState::never_votes())
     }
 
+    /// Like [`World::new`], but `n0` does not raise its incarnation when its timers are overdue.
+    pub(crate) fn without_pauses() -> World {
+        let mut config = Config::local();
+        config.stall_timeout = Duration::from_secs(600);
+        World::with(100, config, PersistentState::never_votes())
+    }
+
     /// Like [`World::new`], but `n0` is a voter and has become the coordinator.
     pub(crate) fn deciding(capacity: usize) -> World {
         World::deciding_with(capacity, Config::local())

@@ -46,7 +46,7 @@ fn waiting_requests_do_not_block_others_and_end_on_disconnect() {
 
 #[test]
 fn a_client_can_wait_for_the_incarnation_of_a_tag_change() {
-    let world = World::new(100);
+    let world = World::without_pauses();
     world.add_peer(&[]);
     world.run(async |_| {
         let set = async |value: &[u8]| {

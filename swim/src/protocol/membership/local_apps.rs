@@ -22,7 +22,7 @@ pub struct Registration {
     pub check: Option<Thresholds>,
     /// Further checks, by name. The worst of all counts. The empty name stands for `check`.
     pub named_checks: BTreeMap<String, Thresholds>,
-    /// The health with which checks begin, by name, so that adding one need not unlist the endpoint.
+    /// The health with which checks begin, by name. Adding one then need not unlist the endpoint.
     pub initial_health: BTreeMap<String, AppHealth>,
     /// The health that the app itself reports.
     pub health: AppHealth,

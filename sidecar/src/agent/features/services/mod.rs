@@ -275,7 +275,7 @@ impl Handle {
         })
     }
 
-    /// Of the checks that have run before, one with a TTL keeps its health, and any other runs again.
+    /// Of the checks that have run before, one with a TTL keeps its health, and others run again.
     fn registration(&self, spec: &ServiceSpec, earlier: &Healths) -> Registration {
         let mut registration = Registration::new(spec.service.clone());
         for check in &spec.checks {
