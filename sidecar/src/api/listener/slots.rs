@@ -304,9 +304,17 @@ impl Slot {
     }
 
     /// How long a connection in the overflow may take to send its request. While the overflow is
-    /// full, all new connections wait, so a client that leaks them must not keep it full.
+    /// full, all new connections wait, so a client that leaks them must not keep it full. One that has
+    /// requests in progress is in a burst, and only slow to send the rest.
     pub(crate) fn timeout(&self) -> Duration {
-        if self.slots.overflowing.get() <= self.slots.limits[Usage::Idle].div_ceil(2) {
+        let has_requests = |own: &PerUsage<usize>| own.0.iter().sum::<usize>() > own[Usage::Idle];
+        let is_active = self
+            .slots
+            .clients
+            .borrow()
+            .get(&self.client)
+            .is_some_and(has_requests);
+        if is_active || self.slots.overflowing.get() <= self.slots.limits[Usage::Idle].div_ceil(2) {
             OVERFLOW_TIMEOUT
         } else if self.slots.silent.borrow().contains(&self.client) {
             Duration::ZERO
@@ -397,6 +405,9 @@ mod tests {
         open(1).note_timeout();
         assert_eq!(open(1).timeout(), Duration::ZERO);
         assert!(!open(2).is_overflow());
+        leaked[0].claim(Usage::Session).unwrap();
+        leaked.extend([open(1), open(1)]);
+        assert_eq!(leaked[97].timeout(), OVERFLOW_TIMEOUT);
         leaked.truncate(64);
         assert!(slots.silent.borrow().is_empty());
     }
