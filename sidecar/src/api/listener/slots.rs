@@ -304,8 +304,8 @@ impl Slot {
     }
 
     /// How long a connection in the overflow may take to send its request. While the overflow is
-    /// full, all new connections wait, so a client that leaks them must not keep it full. One that has
-    /// requests in progress is in a burst, and only slow to send the rest.
+    /// full, all new connections wait, so a client that leaks them must not keep it full. One that
+    /// has requests in progress is in a burst, and only slow to send the rest.
     pub(crate) fn timeout(&self) -> Duration {
         let has_requests = |own: &PerUsage<usize>| own.0.iter().sum::<usize>() > own[Usage::Idle];
         let is_active = self
