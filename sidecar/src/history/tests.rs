@@ -194,6 +194,25 @@ fn a_lost_quorum_explains_its_suspicions_and_locks_and_ends_with_an_admission() 
 }
 
 #[test]
+fn a_death_belongs_to_a_lost_quorum_if_the_member_returns_with_that() {
+    let has_cause = |verdict, back| {
+        let store = store_of([
+            of_member(1000, "member-suspect", "n2", 1),
+            of_member(5000, "quorum-lost", "n1", 1),
+            of_member(5200, "quorum-regained", "n1", 1),
+            death(verdict, "n2"),
+            of_member(back, "member-up", "n2", 2),
+        ]);
+        let found = incidents(&store, Query::default());
+        assert_eq!([&*found[0].what, &*found[1].what], ["dead", "quorum-lost"]);
+        found[0].cause.as_ref() == Some(&found[1].id)
+    };
+    assert!(has_cause(5210, 5400));
+    assert!(!has_cause(5210, 600_000));
+    assert!(!has_cause(3000, 5400));
+}
+
+#[test]
 fn the_end_of_a_lost_quorum_is_no_tolerated_outage() {
     let unreachable = || json!({"instance": 1, "cause": "verdict"});
     let store = store_of([

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::episodes::Episode;
 use super::grouping::PAUSE;
+use super::spells::TAKEOVER;
 use super::types::{Absence, Type};
 use super::{Draft, Timed};
 use crate::history::{Kind, Millis};
@@ -81,6 +82,7 @@ pub(super) fn attribute<'a>(
         all[at].end = all[at].end.into_iter().chain(loss.end).reduce(Millis::max);
     }
     merge_returns(all);
+    link_late_verdicts(all);
     let mut misleading = BTreeSet::new();
     for at in 0..all.len() {
         let incident_of = |observer: &str, record: &Timed| {
@@ -161,6 +163,29 @@ fn merge_returns(all: &mut [Draft<'_>]) {
         } else {
             all[at].cause = Some(loss);
         }
+    }
+}
+
+/// When a quorum returns, a member that is restarting may or may not be declared dead first. Its
+/// absence belongs to the loss either way. A member that stays away has an incident of its own.
+fn link_late_verdicts(all: &mut [Draft<'_>]) {
+    let periods = all
+        .iter()
+        .enumerate()
+        .filter(|(_, draft)| draft.what == Type::QuorumLost);
+    let periods = Vec::from_iter(periods.filter_map(|(at, of)| Some((at, of.first().at, of.end?))));
+    for death in all
+        .iter_mut()
+        .filter(|draft| draft.what == Type::Absence(Absence::Dead))
+    {
+        let loss = periods.iter().find(|(_, start, end)| {
+            death.episodes.iter().all(|of| {
+                let has_waited =
+                    of.first.at <= *end && of.verdict.is_some_and(|of| of.at >= *start);
+                has_waited && of.is_back && of.end <= Some(end + TAKEOVER)
+            })
+        });
+        death.cause = loss.map(|(at, ..)| *at);
     }
 }
 
