@@ -147,6 +147,7 @@ TAGGED = [entry("tagged", 1, key="a", value="1"), entry("tagged", 2, key="b", va
 KEPT = entry("write", 4, resource="register", token=1, holder=1)
 STORED = entry("stored", 1, job="j", step=2)
 WRITTEN = ledger(1, 1, "written", 1, 0)
+DELETED = entry("lock-ledgers-deleted", 2, began=1.5)
 KILLED = fault("kill", 1, "h2")
 SKIPPED = entry("cron", 14, due=13, status=124)
 GROWTH = [event(1), view(2, 2, "h1/1"), view(4, 3, "h1/1", "h2/1"), event(5, view=3)]
@@ -225,6 +226,8 @@ CASES = {
         (holds("h1", 1, 1), holds("h2", 2, 2), holds("h2", 1, 2)),
     ],
     "no rollback": [
+        ([WRITTEN, DELETED, ledger(4, 3, "read")], [], [ledger(3, 2, "written", 2, 0)]),
+        ([WRITTEN, DELETED, ledger(3, 2, "read")], [ledger(4, 3, "read")], [ledger(4, 3, "read", 1, 0)]),
         ([WRITTEN], [ledger(2, 2, "read", 1, 0)], [ledger(2, 2, "read")]),
         ([WRITTEN, ledger(2, 2, "read", 1, 1)], [ledger(3, 3, "read", 1, 1)], [ledger(3, 3, "read", 1, 0)]),
         ([WRITTEN, ledger(2, 2, "read", 1, 0)], [ledger(2.1, 1, "unknown", 1, 1)], [ledger(2.1, 1, "written", 1, 1)]),

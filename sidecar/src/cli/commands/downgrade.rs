@@ -53,6 +53,7 @@ pub(crate) async fn run(client: &AsyncClient, args: &DowngradeArgs) -> Result<()
     }
     print_line(format!(
         "The cluster version is held at {version} until `muster downgrade --cancel`.\n\
+         Any ledgers of locks are deleted, because release 0.5 has none.\n\
          You can now install release 0.5, on one host at a time."
     ))?;
     if downgrade.absent.is_empty() {

@@ -1,6 +1,7 @@
 """Operations that change the settings, the key or the release of the agents."""
 
 import signal
+import time
 
 from testbed.agent import new_key
 from testbed.report import Failure, log
@@ -112,7 +113,9 @@ def downgrade(scene: Scene, victims: Victims) -> None:
     def down() -> None:
         assert deployment.earlier
         scene.cluster.is_mixed = True
+        began = time.monotonic()
         scene.insist(operator, "downgrade")
+        operator.record("lock-ledgers-deleted", began=began)
         install(scene, victims, deployment.earlier)
 
     def up() -> None:
