@@ -8,6 +8,7 @@ pub mod sse;
 
 mod advice;
 mod commands;
+mod help;
 mod output;
 mod support;
 mod wrapper;
@@ -273,6 +274,9 @@ pub fn main() -> ExitCode {
         return exit_code(result.map_err(failed));
     }
     let cli = Cli::try_parse().unwrap_or_else(|error| {
+        // Only a command line that runs nothing pays for rendering the groups.
+        let grouped = help::with_groups(Cli::command()).try_get_matches();
+        let error = grouped.err().unwrap_or(error);
         let arguments = std::env::args_os().skip(1);
         let arguments = Vec::from_iter(arguments.map(|word| word.to_string_lossy().into_owned()));
         advice::improve(

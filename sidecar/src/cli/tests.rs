@@ -119,3 +119,23 @@ fn no_hidden_command_is_suggested() {
     assert!(!said("muster monitor").contains("janitor"));
     assert!(said("muster member").contains("'members'"));
 }
+
+#[test]
+fn the_help_lists_each_command_in_one_short_group() {
+    let mut root = super::help::with_groups(Cli::command());
+    let help = root.render_help().to_string();
+    let mut listed = Vec::new();
+    for group in help.split("\n\n").filter(|of| of.starts_with("Commands")) {
+        let names = group
+            .lines()
+            .filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
+        let names = Vec::from_iter(names.filter(|name| !name.is_empty()));
+        assert!(names.len() <= 10, "{group}");
+        listed.extend(names);
+    }
+    let shown = root.get_subcommands().filter(|of| !of.is_hide_set());
+    let mut all = Vec::from_iter(shown.map(clap::Command::get_name));
+    all.sort_unstable();
+    listed.sort_unstable();
+    assert_eq!(listed, all);
+}

@@ -124,6 +124,22 @@ fn the_printed_web_page_keeps_its_address_when_its_agent_restarts() {
 }
 
 #[test]
+fn a_command_in_a_second_terminal_names_a_running_agent_of_the_demo() {
+    let dev = Dev::start(2);
+    let advice = || {
+        let mut members = muster(&["members", "--socket", &dev.dir.join("nobody.sock")]);
+        let failed = output(members.env("TMPDIR", dev.dir.path()));
+        String::from_utf8_lossy(&failed.stderr).into_owned()
+    };
+    let names = |name| advice().contains(&format!("MUSTER_SOCKET='{}'", dev.socket(name)));
+    assert!(names("n1"), "{}", advice());
+    signal(dev.pid("n1"), Signal::KILL);
+    wait_for("the advice to name n2", advice, || {
+        names("n2").then_some(())
+    });
+}
+
+#[test]
 fn each_agent_answers_at_the_socket_in_the_table() {
     let dev = Dev::start(2);
     let json = stdout(&mut muster(&[

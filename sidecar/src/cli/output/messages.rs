@@ -86,6 +86,13 @@ fn no_agent(attempts: &[Attempt]) -> String {
         let (socket, why) = (attempt.socket.display(), attempt_error(attempt));
         text.push_str(&format!("\n  {socket}: {why}"));
     }
+    if let Some(socket) = super::demo::socket() {
+        let quoted = socket.display().to_string().replace('\'', r"'\''");
+        return format!(
+            "{text}\nStart an agent with `muster agent`, or use the running `muster dev`:\n  \
+             export MUSTER_SOCKET='{quoted}'"
+        );
+    }
     text.push_str(
         "\n\
          Start an agent with `muster agent`, run a demo cluster with `muster dev`, or specify the \

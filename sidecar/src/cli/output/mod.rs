@@ -1,5 +1,6 @@
 //! Writes to standard output and standard error, and formats values for them.
 
+pub(crate) mod demo;
 pub(super) mod messages;
 pub(super) mod table;
 

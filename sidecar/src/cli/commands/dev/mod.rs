@@ -36,9 +36,8 @@ use self::json::Json;
 use self::plain::Plain;
 use self::screen::{Screen, Typed};
 use self::watchers::{Report, Source};
-use crate::cli::output::Format;
 use crate::cli::output::table::{Cell, Style, Table};
-use crate::settings::temporary_root;
+use crate::cli::output::{self, Format};
 
 pub(crate) use self::demo::{DEMO, DemoArgs, serve as serve_demo};
 pub(crate) use self::janitor::{JANITOR, JanitorArgs, clean_up};
@@ -337,9 +336,9 @@ fn agent_arguments(args: &DevArgs) -> Vec<String> {
 
 /// Creates a private directory whose path is short enough for the sockets in it.
 fn make_folder() -> Result<TempDir, DevError> {
-    let place = temporary_root("/muster-dev-123456/n9999.sock");
+    let place = output::demo::root();
     tempfile::Builder::new()
-        .prefix("muster-dev-")
+        .prefix(output::demo::PREFIX)
         .tempdir_in(&place)
         .map_err(|error| DevError::Folder {
             folder: place,

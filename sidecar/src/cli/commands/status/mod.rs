@@ -245,21 +245,18 @@ fn counts(status: &Status, style: Style) -> String {
 
 fn health(score: u8, style: Style) -> String {
     let (word, tone) = match score {
-        0 => ("fine", Tone::Good),
+        0 => ("good", Tone::Good),
         1..=3 => (
-            "occasionally slow, so it waits longer before it suspects others",
+            "this agent is sometimes slow, so it waits longer before it suspects others",
             Tone::Warning,
         ),
         _ => (
-            "short of CPU or poorly connected, so it waits much longer before it suspects others",
+            "this agent is short of CPU or poorly connected, so it waits much longer before it \
+             suspects others",
             Tone::Bad,
         ),
     };
-    format!(
-        "{score} of {}, {}",
-        muster_swim::limits::HEALTH,
-        style.paint(word, tone)
-    )
+    style.paint(word, tone)
 }
 
 fn seed_line(seed: &Seed, style: Style) -> String {

@@ -28,7 +28,8 @@ fn status_shows_identity_quorum_and_counters() {
             "  coordinator n2, epoch 3",
             "  view        17 of the cluster with ID 00000000000000ab0000",
             "  members     7: 4 alive, 1 suspect, 2 dead",
-            "  health      2 of 8, occasionally slow, so it waits longer before it suspects others",
+            "  health      this agent is sometimes slow, so it waits longer before it suspects \
+             others",
             "  agent       muster 0.1.0, pid 99, up 3m 12s",
             "  instance    17, incarnation 2",
             "  table       digest 00000000000000ab",

@@ -345,7 +345,11 @@ pub(crate) fn details(details: &Details) -> String {
         ("attachment", number(details.attachment)),
         ("health", word(&details.health)),
         ("note", details.note.clone()),
-        ("cause", details.cause.as_deref().map(str::to_owned)),
+        match (details.cause.as_deref(), details.removed_in) {
+            // The API has this cause on a hint, which is no verdict.
+            (Some("verdict"), None) => ("confirmed_by", Some("voters".to_owned())),
+            (_, _) => ("cause", word(&details.cause)),
+        },
         ("status", number(details.status.map(u64::from))),
         ("signal", word(&details.signal)),
         ("by", details.by.clone()),

@@ -57,6 +57,16 @@ fn an_event_is_one_line_with_its_details() {
 }
 
 #[test]
+fn a_hint_of_the_voters_is_not_called_a_verdict() {
+    let text = |json| super::details(&serde_json::from_str(json).unwrap());
+    assert_eq!(text(r#"{"cause":"verdict"}"#), " confirmed_by=voters");
+    assert_eq!(
+        text(r#"{"cause":"verdict","removed_in":9}"#),
+        " cause=verdict removed_in=9"
+    );
+}
+
+#[test]
 fn a_verdict_is_one_line_with_its_view_and_its_grounds() {
     assert_eq!(
         lines(&dead(), Style::PLAIN),
