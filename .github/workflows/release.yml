@@ -61,3 +61,35 @@ jobs:
           name: muster
           path: target/dist
           if-no-files-found: error
+
+  # A separate job, so that no build runs with the permission to write.
+  draft:
+    if: github.ref_type == 'tag'
+    needs: files
+    runs-on: ubuntu-24.04
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/download-artifact@v4
+        with:
+          name: muster
+          path: dist
+      - name: Collect the files of all architectures, with one list of checksums
+        run: |
+          mkdir assets
+          find dist -type f ! -name SHA256SUMS -exec cp --target-directory assets {} +
+          (cd assets && sha256sum -- *) >SHA256SUMS
+      - name: Attach them to a draft release
+        env:
+          GH_TOKEN: ${{ github.token }}
+          GH_REPO: ${{ github.repository }}
+        run: |
+          tag=$GITHUB_REF_NAME
+          if ! is_draft=$(gh release view "$tag" --json isDraft --jq .isDraft); then
+            gh release create "$tag" --draft --verify-tag --title "Muster ${tag#v}" --notes "See CHANGELOG.md." assets/* SHA256SUMS
+          elif [ "$is_draft" = true ]; then
+            gh release upload "$tag" --clobber assets/* SHA256SUMS
+          else
+            echo "::error::$tag is already published, so its files stay as they are. Push a new tag."
+            exit 1
+          fi
