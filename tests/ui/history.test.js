@@ -142,7 +142,11 @@ browserTest("five incidents can be explained after all agents have restarted", a
   await shows(main, /there are no records for/);
   // On a busy machine, refuted suspicions lengthen the list.
   for (const more of await section(page, "Incidents").getByRole("button").all()) await more.click();
-  const loss = /quorum lost, as seen by db-1, regained after [^,]*(db-2 and db-3)/;
+  const loss = /quorum lost, as seen by db-1, regained after/;
+  // The first voter to return restores the quorum, which may declare the other one dead.
+  const line = section(page, "Incidents").getByRole("listitem").filter({ hasText: loss });
+  const absent = (name) => new RegExp(`${name}[^·:]* (restarted|declared dead)[^·:]*, back after`);
+  await shows(line.locator(".detail"), absent("db-2"), absent("db-3"));
   await explained("timeline", section(page, "Incidents"), loss, /outage tolerance/, hang, loop);
   await assertAccessible(page);
 

@@ -213,6 +213,27 @@ fn a_death_belongs_to_a_lost_quorum_if_the_member_returns_with_that() {
 }
 
 #[test]
+fn members_that_restart_together_are_one_incident_with_or_without_a_verdict() {
+    let store = store_of([
+        of_member(1000, "member-suspect", "n2", 1),
+        of_member(1000, "member-suspect", "n3", 1),
+        record(
+            5000,
+            "member-dead",
+            "n2",
+            json!({"instance": 1, "cause": "replaced"}),
+        ),
+        of_member(5000, "member-up", "n2", 2),
+        of_member(5500, "member-up", "n3", 2),
+    ]);
+    let found = summaries(&store, Query::default());
+    assert!(
+        found.len() == 1 && found[0].contains("n2 and n3"),
+        "{found:?}"
+    );
+}
+
+#[test]
 fn the_end_of_a_lost_quorum_is_no_tolerated_outage() {
     let unreachable = || json!({"instance": 1, "cause": "verdict"});
     let store = store_of([

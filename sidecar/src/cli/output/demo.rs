@@ -16,8 +16,16 @@ pub(crate) fn root() -> PathBuf {
     temporary_root(&format!("/{PREFIX}123456/n9999.sock"))
 }
 
+/// How to reach a demo, if one is running.
+pub(crate) fn advice() -> Option<String> {
+    let quoted = socket()?.display().to_string().replace('\'', r"'\''");
+    Some(format!(
+        "use the running `muster dev` with: export MUSTER_SOCKET='{quoted}'"
+    ))
+}
+
 /// A socket of one of this user's demos on which an agent listens.
-pub(super) fn socket() -> Option<PathBuf> {
+fn socket() -> Option<PathBuf> {
     let user = rustix::process::geteuid().as_raw();
     let entries = |path: PathBuf| fs::read_dir(path).into_iter().flatten().flatten();
     let mut sockets: Vec<PathBuf> = entries(root())

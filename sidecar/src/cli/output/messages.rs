@@ -86,12 +86,8 @@ fn no_agent(attempts: &[Attempt]) -> String {
         let (socket, why) = (attempt.socket.display(), attempt_error(attempt));
         text.push_str(&format!("\n  {socket}: {why}"));
     }
-    if let Some(socket) = super::demo::socket() {
-        let quoted = socket.display().to_string().replace('\'', r"'\''");
-        return format!(
-            "{text}\nStart an agent with `muster agent`, or use the running `muster dev`:\n  \
-             export MUSTER_SOCKET='{quoted}'"
-        );
+    if let Some(advice) = super::demo::advice() {
+        return format!("{text}\nStart an agent with `muster agent`, or {advice}");
     }
     text.push_str(
         "\n\

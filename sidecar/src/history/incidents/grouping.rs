@@ -165,7 +165,8 @@ impl<'a> Grouping<'a> {
     fn add_episode(&mut self, episode: Episode<'a>) {
         let likeness = Likeness {
             silence: episode.how().filter(|_| episode.outcome() == Absence::Dead),
-            is_agreed: episode.agreed_at().is_some(),
+            // A new instance proves a restart, whether or not the old one got a verdict.
+            is_agreed: episode.agreed_at().is_some() || episode.outcome() == Absence::Restarted,
             ..Likeness::default()
         };
         let key = (Type::Absence(episode.outcome()), None, likeness);

@@ -52,11 +52,17 @@ pub(super) fn silent(error: &Error) -> Finding {
         return Finding::fail("agent", text.replace('\n', " "), advice);
     };
     let places: Vec<&str> = places.iter().map(|place| place.trim()).collect();
+    let other = crate::cli::output::demo::advice();
+    let other = other
+        .as_deref()
+        .unwrap_or("specify its socket with --socket");
     Finding::fail(
         "agent",
         format!("{what} {}", places.join("; ")),
-        "start an agent with `muster agent`, or specify its socket with --socket; the checks that \
-         need an agent were skipped",
+        format!(
+            "start an agent with `muster agent`, or {other}; the checks that need an agent were \
+             skipped"
+        ),
     )
 }
 
