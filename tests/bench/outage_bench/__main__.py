@@ -16,6 +16,7 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
+from slow_link_bench.trials import cpu_ticks
 from testbed.faults import cut_off
 from testbed.network import GATEWAY, Host, Network
 from testbed.processes import Process, output_of
@@ -46,8 +47,8 @@ SYSTEMS = {
 SETTLE = 10
 REST = (2, 4)
 
-# The most hosts in the subnet.
-HOSTS = 250
+# The most clusters that run at once. More would lengthen each other's outages.
+AT_ONCE = 4
 
 
 class Bench:
@@ -146,9 +147,12 @@ def side_by_side(tasks: Sequence[Task], members: int, folder: Path) -> None:
                 hosts.append(Host(len(hosts) + 1, folder, switch))
                 output_of("ip", "route", "add", hosts[-1].address, "dev", switch, "src", GATEWAY)
             benches.append(Bench(name, hosts[-members:]))
+        before = cpu_ticks()
         with ThreadPoolExecutor(len(tasks)) as pool:
             for running in [pool.submit(task, bench) for (_, task), bench in zip(tasks, benches)]:
                 running.result()
+        idle, total = (new - old for new, old in zip(cpu_ticks(), before))
+        print(f"The machine's CPUs were {1 - idle / total:.0%} busy.", flush=True)
     finally:
         for host in hosts:
             host.switch_off()
@@ -156,6 +160,11 @@ def side_by_side(tasks: Sequence[Task], members: int, folder: Path) -> None:
             host.remove()
     for switch in switches:
         output_of("ip", "link", "delete", "dev", switch)
+
+
+def in_batches(tasks: Sequence[Task], members: int, folder: Path) -> None:
+    for first in range(0, len(tasks), AT_ONCE):
+        side_by_side(tasks[first : first + AT_ONCE], members, folder)
 
 
 def main() -> None:
@@ -169,17 +178,15 @@ def main() -> None:
     folder = Path(tempfile.mkdtemp(prefix="muster-outages-"))
     Network(folder)
     tolerance = partial(Bench.measure_tolerance, times=options.outages)
-    clusters: list[Task] = [(name, tolerance) for name in options.systems for _ in range(options.repetitions)]
-    at_once = HOSTS // options.members
-    for first in range(0, len(clusters), at_once):
-        side_by_side(clusters[first : first + at_once], options.members, folder)
+    for name in options.systems:
+        in_batches(options.repetitions * [(name, tolerance)], options.members, folder)
     failures: list[Task] = [
         (name, partial(Bench.measure_failure, of_coordinator=of_coordinator))
         for name in options.systems
         for of_coordinator in ([False, True] if SYSTEMS[name].kind is Muster else [False])
     ]
     for _ in range(options.failures):
-        side_by_side(failures, options.members, folder)
+        in_batches(failures, options.members, folder)
     shutil.rmtree(folder)
 
 
