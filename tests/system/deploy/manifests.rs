@@ -471,3 +471,37 @@ fn a_daemon_set_is_critical_and_keeps_its_voters_on_the_chosen_linux_nodes() {
         refusal(&["--set=kind=Deployment,voters.nodeSelector.a=b"]).contains("needs a DaemonSet")
     );
 }
+
+/// `helm upgrade --reuse-values` replaces the chart's defaults with those of the installed release.
+#[test]
+fn the_chart_renders_with_the_values_of_each_release() {
+    let releases = fs::read_dir(root().join("tests/compat/releases")).unwrap();
+    let files = releases.map(|release| release.unwrap().path().join("values.yaml"));
+    let files = Vec::from_iter(files.filter(|file| file.exists()));
+    assert!(files.len() >= 2, "the chart exists since 0.4: {files:?}");
+    let folder = tempfile::tempdir().unwrap();
+    let copy = folder.path().join("muster");
+    succeed(Command::new("cp").arg("-r").arg(chart()).arg(&copy));
+    for file in files {
+        fs::copy(&file, copy.join("values.yaml")).unwrap();
+        for kind in KINDS {
+            let set = format!("--set=kind={kind},key.existingSecret=mine,dns.enabled=true");
+            let words = [
+                "template",
+                "test",
+                "--is-upgrade",
+                "--kube-version=1.29.0",
+                &set,
+            ];
+            let upgraded = parse(&succeed(Command::new("helm").args(words).arg(&copy)));
+            let fresh = parse(&render(&[&set]));
+            for field in ["env", "securityContext"] {
+                assert_eq!(
+                    agent(&upgraded)[field],
+                    agent(&fresh)[field],
+                    "{file:?} {kind}"
+                );
+            }
+        }
+    }
+}

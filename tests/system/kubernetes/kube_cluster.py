@@ -42,6 +42,19 @@ SYSCTLS = {
     "kernel/keys/root_maxbytes": 25000000,
 }
 
+# As in GKE, a pod may have a critical priority only if its namespace has a quota for that.
+CRITICAL = {"scopeName": "PriorityClass", "operator": "In", "values": ["system-node-critical", "system-cluster-critical"]}
+QUOTAS = {
+    "apiVersion": "apiserver.config.k8s.io/v1",
+    "kind": "ResourceQuotaConfiguration",
+    "limitedResources": [{"resource": "pods", "matchScopes": [CRITICAL]}],
+}
+ADMISSION = {
+    "apiVersion": "apiserver.config.k8s.io/v1",
+    "kind": "AdmissionConfiguration",
+    "plugins": [{"name": "ResourceQuota", "configuration": QUOTAS}],
+}
+
 # Kubernetes is slow, and kubectl fails until a resource exists.
 converge = functools.partial(eventually, timeout=180, interval=0.5, retry_on=Failure)
 
@@ -184,6 +197,7 @@ class Cluster:
             service_account_signing_key_file=key,
             service_cluster_ip_range="10.202.0.0/24",
             kubelet_preferred_address_types="InternalIP",
+            admission_control_config_file=self._write("admission.json", ADMISSION),
         )
         converge(lambda: self.kubectl("get", "--raw", "/readyz"), "the API server")
         client = {"kubeconfig": self.kubeconfig, "leader_elect": "false", "secure_port": 0}

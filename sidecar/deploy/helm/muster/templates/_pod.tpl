@@ -39,7 +39,7 @@
   valueFrom: { fieldRef: { fieldPath: {{ ternary "status.hostIP" "status.podIP" $perNode }} } }
 - { name: MUSTER_BIND, value: "$({{ $ip }})" }
 - { name: MUSTER_HTTP, value: "$({{ $ip }})" }
-- { name: MUSTER_JOIN, value: {{ printf "%s:7946" (include "muster.serviceName" .) | prepend .Values.join | join "," | quote }} }
+- { name: MUSTER_JOIN, value: {{ printf "%s:7946" (include "muster.serviceName" .) | prepend (.Values.join | default list) | join "," | quote }} }
 - { name: MUSTER_KEY_FILE, value: /etc/muster/keys }
 {{- if .isOthers }}
 - { name: MUSTER_NON_VOTING, value: "true" }
