@@ -160,7 +160,7 @@ pub(crate) fn of_muster(members: usize, preset: &str, end: Failure, plan: Plan) 
             let mut news = events.filter(|line| line.kind == "coordinator-changed");
             news.next()?.time()?.duration_since(ended).ok()
         });
-        gaps.extend(news.min());
+        gaps.push(news.min().expect("a survivor reports the new coordinator"));
         if end == Failure::Killed {
             cluster.start(old);
             cluster.wait_all_see_all();

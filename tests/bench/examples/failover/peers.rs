@@ -250,8 +250,9 @@ pub(crate) fn leading(peer: Peer, how: Failure, plan: Plan) -> Vec<Gaps> {
                     servers.network.impose(&[cut]);
                 }
             }
-            let got = next.since.recv_timeout(TIMEOUT).ok();
-            gaps.extend(got.and_then(|got| got.checked_sub(ended)));
+            let got = next.since.recv_timeout(TIMEOUT);
+            let gap = got.expect("the lock passes on").checked_sub(ended);
+            gaps.push(gap.expect("the holder kept the lock until it failed"));
             servers.network.heal();
         }
         Gaps::new(words, how, gaps)
@@ -286,8 +287,9 @@ pub(crate) fn of_peer(peer: Peer, how: Failure, plan: Plan) -> Gaps {
                 servers.network.impose(&[cut]);
             }
         }
-        let next = asking.elected.recv_timeout(TIMEOUT).ok();
-        gaps.extend(next.and_then(|at| at.checked_sub(ended)));
+        let next = asking.elected.recv_timeout(TIMEOUT);
+        let gap = next.expect("a new leader is elected").checked_sub(ended);
+        gaps.push(gap.expect("the leader did not change before it failed"));
         drop(asking);
         match how {
             Failure::Killed => servers.run(old),

@@ -23,7 +23,7 @@ use std::time::{Duration, Instant};
 
 use batch::Batch;
 use figures::Figures;
-use peer::{Peer, Program};
+use peer::Peer;
 use report::Heading;
 use rows::{Row, Run, Spans};
 
@@ -64,9 +64,7 @@ fn main() -> ExitCode {
     match compare(&options, &words) {
         Ok(complete) if complete => ExitCode::SUCCESS,
         Ok(_) => {
-            eprintln!(
-                "tests/bench/peers: a Muster cluster did not form, so its results are missing"
-            );
+            eprintln!("tests/bench/peers: a run did not finish, so the results are incomplete");
             ExitCode::FAILURE
         }
         Err(error) => {
@@ -135,7 +133,7 @@ fn parse(words: &[String]) -> Result<Options, String> {
     Ok(options)
 }
 
-/// Runs all measurements and writes the report. Returns whether all Muster clusters formed.
+/// Runs all measurements and writes the report. Returns whether all runs finished.
 fn compare(options: &Options, words: &[String]) -> io::Result<bool> {
     let peers: Vec<_> = options
         .peers
@@ -181,13 +179,12 @@ fn compare(options: &Options, words: &[String]) -> io::Result<bool> {
             eprintln!("[{seconds} s] {}, {size} members: {names}", row.name());
             let batch = Batch::new(runs.len());
             let succeeds = |run: Run| {
-                let has_formed = row.run(run, spans, &batch, |figure, value| {
+                row.run(run, spans, &batch, |figure, value| {
                     if options.samples {
                         println!("{figure:?}\t{}\t{size}\t{value:.4}", run.peer);
                     }
                     Figures::add(&mut figures(), figure, size, run.peer, value);
-                });
-                has_formed || run.peer.program != Program::Muster
+                })
             };
             thread::scope(|scope| {
                 let threads = runs.iter().map(|&run| scope.spawn(move || succeeds(run)));
