@@ -16,7 +16,7 @@ from outage_bench.systems import Muster
 from slow_link_bench.trials import Samples, run_all
 from testbed.network import Host
 from testbed.processes import Process
-from testbed.report import check, table
+from testbed.report import Failure, check, table
 from testbed.wait import eventually
 
 from .figures import BINARIES
@@ -76,11 +76,13 @@ def measure(samples: Samples, client: str, jobs: int, hosts: list[Host]) -> None
         crontabs = [CLIENTS[client](cluster, host, jobs, gate) for host in hosts]
         eventually(lambda: len(lines(hosts, "waiting")) == HOSTS * jobs, "the shells of all jobs", 120, 0.5)
         due = time.time()
-    eventually(lambda: all(one.poll() is not None for one in crontabs), "the end of all jobs", 5 * MIN_HOLD, 0.5)
+    # A job that has not ended by then counts as an error.
+    with contextlib.suppress(Failure):
+        eventually(lambda: all(one.poll() is not None for one in crontabs), "the end of all jobs", 5 * MIN_HOLD, 0.5)
     starts = [line.split() for line in lines(hosts, "starts")]
     runs, delays = Counter(job for job, _ in starts), [float(at) - due for _, at in starts] or [math.inf]
     once = sum(count == 1 for count in runs.values())
-    errors = sum(status not in ("0", "124") for status in lines(hosts, "statuses"))
+    errors = HOSTS * jobs - sum(status in ("0", "124") for status in lines(hosts, "statuses"))
     harms = [jobs - len(runs), len(runs) - once, errors, sum(one.poll() is not None for one in holders)]
     figures = dict(zip(COUNTS + TIMES, [once, *harms, median(delays), max(delays)]))
     for figure, value in figures.items():
@@ -88,10 +90,10 @@ def measure(samples: Samples, client: str, jobs: int, hosts: list[Host]) -> None
     check(not any(harms), f"{hosts[0].folder.parent}: {figures}")
 
 
-def row(samples: Samples, client: str) -> list[object]:
+def row(samples: Samples, client: str, rounds: int) -> list[object]:
     counts, times = ([samples.values["cron", client, figure] for figure in figures] for figures in (COUNTS, TIMES))
     seconds = [f"{median(one):.1f} s" if one else "" for one in times]
-    return [client, len(counts[0]), *(f"{sum(one):,}" for one in counts), *seconds]
+    return [client, f"{len(counts[0])} of {rounds}", *(f"{sum(one):,}" if one else "" for one in counts), *seconds]
 
 
 def run(folder: Path, smoke: bool) -> None:
@@ -104,8 +106,9 @@ def run(folder: Path, smoke: bool) -> None:
         f"Each of {HOSTS} hosts starts the same {jobs:,} jobs at the same moment, with a `--min-hold` of {MIN_HOLD} s: "
         "either from one process through the API, or with a `muster lock` for each job. "
         f"Meanwhile, {HOSTS * LEASES_PER_HOST} other jobs hold leases. They and the agents have a higher priority, "
-        "because all hosts share one machine. An error is an exit status other than 0 and 124. "
-        f"The counts are sums over {rounds} rounds, and the times are medians.",
-        ["Client", "Runs", *COUNTS, *TIMES],
-        [row(samples, client) for client in CLIENTS],
+        "because all hosts share one machine. An error is an exit status other than 0 and 124, "
+        f"or no exit within {5 * MIN_HOLD} s. Each client has {rounds} rounds. The counts are sums over the measured rounds. "
+        "The times are medians of those rounds, and cover only the jobs that started.",
+        ["Client", "Measured rounds", *COUNTS, *TIMES],
+        [row(samples, client, rounds) for client in CLIENTS],
     )

@@ -9,6 +9,7 @@ from functools import partial
 from pathlib import Path
 from statistics import mean, median
 
+from slow_link_bench.timing import PATIENCE, seconds_until, spread
 from slow_link_bench.trials import Samples, run_all
 from testbed.network import Host
 from testbed.processes import output_of
@@ -17,7 +18,7 @@ from testbed.schedule import pause
 from testbed.slow_disk import SlowDisk
 from testbed.wait import eventually
 
-from .figures import BINARIES, PATIENCE, seconds_until, spread
+from .figures import BINARIES
 from .leaders import Electorate, Etcd, MusterVoters
 
 VOTERS = 3
@@ -70,20 +71,21 @@ def fail_over(samples: Samples, milliseconds: int, system: str, disks: dict[Host
         record("syncs", value=mean(disk.syncs() for disk in disks.values()) - before)
 
 
-def row(samples: Samples, sync: str, system: str) -> list[object]:
+def row(samples: Samples, sync: str, system: str, runs: int) -> list[object]:
     times, syncs = (samples.values[sync, system, figure] for figure in ("failover", "syncs"))
-    return [sync, system, len(times), spread(times), f"{median(syncs):g}" if syncs else ""]
+    return [sync, system, len(times), spread(times, runs), f"{median(syncs):g}" if syncs else ""]
 
 
 def run(folder: Path, smoke: bool) -> None:
     samples, cases = Samples(), [(sync, system) for sync in SYNC_MILLISECONDS for system in [*BINARIES, "etcd"]]
-    load = run_all([partial(measure, samples, *case) for case in cases], folder, 1 if smoke else 5, VOTERS)
+    rounds = 1 if smoke else 5
+    load = run_all([partial(measure, samples, *case) for case in cases], folder, rounds, VOTERS)
     table(
         "Failover on slow disks",
         f"Each run has three voters or servers, whose data is in RAM. After every sync has been delayed for {ADAPTATION} s, "
         "the coordinator or leader is killed. The time runs until another one reports that it has taken over, "
         f"for at most {PATIENCE} s. The syncs of the survivors are counted until there is none for {QUIET} s, so "
-        f"Muster's include the verdict. {load}",
+        f"Muster's include the verdict. They are not counted after a timeout. {load}",
         ["Sync", "System", "Runs", "Replaced after", "Syncs per voter"],
-        [row(samples, f"{sync} ms", system) for sync, system in cases],
+        [row(samples, f"{sync} ms", system, rounds) for sync, system in cases],
     )

@@ -6,6 +6,7 @@ from functools import partial
 from pathlib import Path
 
 from outage_bench.systems import Muster, Serf
+from slow_link_bench.timing import PATIENCE, seconds_until, spread
 from slow_link_bench.trials import Samples, await_voters, run_all
 from testbed.network import Host
 from testbed.processes import Process
@@ -13,7 +14,7 @@ from testbed.report import check, table
 from testbed.schedule import pause
 from testbed.stalls import RUNNING, STALL, stalling
 
-from .figures import BINARIES, PATIENCE, seconds_until, spread
+from .figures import BINARIES
 
 
 def agent_of(host: Host) -> Process:
@@ -42,9 +43,9 @@ def measure(samples: Samples, system: str, seconds: float, hosts: list[Host]) ->
     check(system != "Muster" or not falsely_dead, f"{victim.folder.parent}: false deaths of {sorted(falsely_dead)}")
 
 
-def row(samples: Samples, system: str) -> list[object]:
+def row(samples: Samples, system: str, runs: int) -> list[object]:
     deaths, times = (samples.values["stalls", system, figure] for figure in ("false deaths", "detection"))
-    return [system, len(deaths), sum(deaths), spread(times)]
+    return [system, len(deaths), sum(deaths), spread(times, runs)]
 
 
 def run(folder: Path, smoke: bool) -> None:
@@ -57,5 +58,5 @@ def run(folder: Path, smoke: bool) -> None:
         f"{RUNNING[1]} s. After {seconds} s of that, a random host is switched off. The time runs until the first member "
         f"declares it dead, for at most {PATIENCE} s. {load}",
         ["System", "Runs", "False deaths", "Dead host detected"],
-        [row(samples, system) for system in systems],
+        [row(samples, system, clusters * rounds) for system in systems],
     )

@@ -1,21 +1,21 @@
 """False deaths on slow links, and the time to detect a slow host that then fails."""
 
 import contextlib
+import math
 import random
-import time
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from statistics import median
 
 from outage_bench.systems import Cluster, Muster, Serf
 from testbed.links import adjustable_link
 from testbed.network import Host
-from testbed.report import check, duration, table
+from testbed.report import check, table
 from testbed.schedule import pause
 from testbed.uplink import full_uplink
 from testbed.wait import eventually
 
+from .timing import PATIENCE, seconds_until, spread
 from .trials import Samples, await_voters, run_all
 
 
@@ -70,15 +70,15 @@ def measure(samples: Samples, scenario: Scenario, system: str, seconds: float, h
 
         if not is_detected():
             victim.switch_off()
-            failed = time.monotonic()
-            eventually(is_detected, f"{system} to detect the dead host: {scenario.name}", interval=0.05)
-            record("detection", value=time.monotonic() - failed)
+            detection = seconds_until(is_detected, interval=0.05)
+            record("detection", value=detection)
+            check(math.isfinite(detection), f"{victim.folder}: {scenario.name}: {system} did not detect the dead host")
 
 
-def row(samples: Samples, scenario: str, system: str) -> list[object]:
+def row(samples: Samples, scenario: str, system: str, runs: int) -> list[object]:
     figures = "false deaths", "terminated jobs", "detection"
     deaths, jobs, times = (samples.values[scenario, system, figure] for figure in figures)
-    detection = f"{duration(median(times))} ({min(times):.2f} to {max(times):.2f})" if times else ""
+    detection = spread(times, runs)
     return [scenario, system, len(deaths), sum(deaths) if deaths else "", sum(jobs) if jobs else "", detection]
 
 
@@ -89,8 +89,8 @@ def run(folder: Path, smoke: bool) -> None:
     table(
         "False deaths and detection",
         f"Each run has five hosts with default settings. After {seconds} s on the slow network, a slow host is switched "
-        "off. The time until the first member declares it dead is a median, with the range. With Muster, the four other "
+        f"off. The time runs until the first member declares it dead, for at most {PATIENCE} s. With Muster, the four other "
         f"hosts run a job under a lock, and the full uplink is the coordinator's. {load}",
         ["Network", "System", "Runs", "False deaths", "Terminated jobs", "Dead host detected"],
-        [row(samples, scenario.name, system) for scenario, system in cases],
+        [row(samples, scenario.name, system, clusters * rounds) for scenario, system in cases],
     )

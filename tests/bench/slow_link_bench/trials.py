@@ -30,7 +30,8 @@ class Samples:
 
 
 def run_all(trials: Sequence[Trial], folder: Path, rounds: int = 1, members: int = MEMBERS) -> str:
-    """Returns a sentence about the CPU load, because a saturated machine distorts all figures."""
+    """Returns a note on what distorts the figures: the CPU load, and any aborted runs."""
+    aborted: list[Failure] = []
 
     def repeat(trial: Trial, logs: Path) -> None:
         isolate_thread()
@@ -41,6 +42,7 @@ def run_all(trials: Sequence[Trial], folder: Path, rounds: int = 1, members: int
                     disable_neighbour_discovery(hosts)
                     trial(hosts)
             except Failure as failure:
+                aborted.append(failure)
                 check(False, f"{logs}: {failure}")
 
     before = cpu_ticks()
@@ -53,7 +55,8 @@ def run_all(trials: Sequence[Trial], folder: Path, rounds: int = 1, members: int
         for task in running:
             task.result()
     idle, total = (new - old for new, old in zip(cpu_ticks(), before))
-    return f"The machine's CPUs were {1 - idle / total:.0%} busy."
+    note = f" Aborted runs: {len(aborted)} of {len(trials) * rounds}." if aborted else ""
+    return f"The machine's CPUs were {1 - idle / total:.0%} busy.{note}"
 
 
 def cpu_ticks() -> tuple[int, int]:
