@@ -22,6 +22,9 @@ FAILOVER_SETUP = (
     "source tests/lib/install.sh && need_packages etcd:etcd-server /usr/share/zookeeper/bin/zkServer.sh:zookeeper >&2"
 )
 
+# For a part that has no comparison with the last release, so that its script does not build one.
+ONE_RELEASE = "MUSTER_EARLIER=$MUSTER_BIN"
+
 
 @dataclass
 class Measurement:
@@ -67,7 +70,7 @@ def measurements(smoke: bool) -> list[Measurement]:
         Measurement("outages", 450, [["tests/bench/outages" + " --members 4 --outages 1 --failures 3" * smoke]]),
         Measurement("slow-links", 430, [["tests/bench/slow-links --parts slow" + " --smoke" * smoke]]),
         Measurement("slow-disks", 260, [["tests/bench/busy-hosts --parts disks" + " --smoke" * smoke]]),
-        Measurement("cron", 720, [["tests/bench/busy-hosts --parts cron" + " --smoke" * smoke]]),
+        Measurement("cron", 720, [[f"{ONE_RELEASE} tests/bench/busy-hosts --parts cron" + " --smoke" * smoke]]),
         Measurement("stalls", 150, [["tests/bench/busy-hosts --parts stalls" + " --smoke" * smoke]]),
         Measurement(
             "failover",
@@ -104,6 +107,8 @@ def measurements(smoke: bool) -> list[Measurement]:
             ],
         ),
         Measurement("fleet", 1350, [["MUSTER_EARLIER= tests/bench/fleet" + " --smoke" * smoke]]),
+        Measurement("many-locks", 180, [["tests/bench/footprint --parts locks" + " --smoke" * smoke]]),
+        Measurement("many-names", 780, [[f"{ONE_RELEASE} tests/bench/footprint --parts names" + " --smoke" * smoke]]),
         Measurement("thousand", 240, [["tests/bench/thousand" + " --members 10 --failures 1 --settle 3" * smoke]]),
         Measurement("services", 170, [[f"tests/system/services/run speed --repetitions {REPETITIONS}"]]),
         Measurement("registration", 120, [[f"tests/system/services/run propagation --repetitions {REPETITIONS}"]]),

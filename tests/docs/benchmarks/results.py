@@ -24,6 +24,10 @@ class Results:
     def header(self, name: str) -> str:
         return str(re.findall(rf"^# {name}: (.*)", self.text, re.MULTILINE)[0])
 
+    def failures(self) -> list[int]:
+        """The exit statuses of the commands that failed or were stopped. `tables.block` checks them."""
+        return [int(status) for status in re.findall(r"^# exit status (-?\d+)", self.text, re.MULTILINE)]
+
     def records(self) -> list[list[str]]:
         """The output of `--format samples`."""
         return [line.split("\t") for line in self.text.splitlines() if "\t" in line]

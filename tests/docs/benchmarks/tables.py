@@ -1,7 +1,8 @@
 """Formats stored results as the blocks of docs/benchmarks.md and the README.
 
-Each block is made from the results of one measurement, and so from one run on one machine. A comparison is refused unless
-all its systems were measured at one size, and at least `REPETITIONS` times.
+Each comparison is made from the results of one measurement, and so from one run on one machine. It is refused unless
+all its systems were measured at one size, and at least `REPETITIONS` times. The results of a failed command are refused too,
+unless their table accounts for every run.
 """
 
 import math
@@ -71,6 +72,9 @@ def with_ranges(columns: Sequence[list[float]]) -> list[str]:
 
 def idle(results: Results) -> str:
     figures = {"Packets": "Packets/s", "Bytes": "Bytes/s", "Cpu": "CPU time (ms/s)", "Resident": "Resident memory (MB)"}
+    measured = dict(zip(SYSTEMS, column(results, "Packets")))
+    for system in "muster", "serf":
+        require_repetitions(len(measured[system]), system)
     columns = [medians(column(results, figure)) for figure in figures]
     return table(["System", *figures.values()], zip(SYSTEMS.values(), *columns))
 
@@ -110,7 +114,8 @@ def faults(results: Results) -> str:
     return table(["Fault", "Muster", "Serf"], ([label, *cells(figure)] for figure, label in rows.items()))
 
 
-def failover_table(role: str, results: Results) -> str:
+def failovers(role: str, results: Results) -> dict[tuple[str, str], list[float]]:
+    """The samples, by the kind of failure and the system."""
     for command in re.findall(r"^\$ .*(tests/bench/failover .*)", results.text, re.MULTILINE):
         if f" {FAILOVER_SIZE} " not in command:
             raise ValueError(f"a comparison needs one size, and `{command}` lacks `{FAILOVER_SIZE}`")
@@ -120,6 +125,11 @@ def failover_table(role: str, results: Results) -> str:
             found.setdefault((failure, system.removesuffix(", 3 voters")), []).append(float(seconds))
     for (failure, system), values in found.items():
         require_repetitions(len(values), f"{system} with the {failure}")
+    return found
+
+
+def failover_table(role: str, results: Results) -> str:
+    found = failovers(role, results)
     failures, systems = ("process killed", "host off"), dict.fromkeys(system for _, system in found)
     columns = [with_ranges([found.get((failure, system), []) for system in systems]) for failure in failures]
     return table(["System", *map(str.capitalize, failures)], zip(systems, *columns))
@@ -135,7 +145,7 @@ def report(output: str) -> str:
 def repeated_report(command: str, results: Results) -> str:
     """The tables of commands that repeat their runs themselves, and say how often."""
     text = "\n\n".join(map(report, results.outputs(command)))
-    counts = re.findall(r"Repetitions: (\d+)|(\d+) (?:repetitions|rounds)|\| (?:Muster|Serf) \| (\d+) \|", text)
+    counts = re.findall(r"Repetitions: (\d+)|(\d+) (?:repetitions|rounds|runs of)|\| (?:Muster|Serf) \| (\d+) \|", text)
     require_repetitions(min((int("".join(count)) for count in counts), default=1), command)
     return text
 
@@ -183,11 +193,57 @@ def phases(results: Results) -> str:
     return report("\n".join(line for line in results.output("bench-phases").splitlines() if line.startswith("|")))
 
 
+def trials(results: Results, figure: str) -> dict[tuple[str, str], list[float]]:
+    """The samples of tests/bench/slow-links or tests/bench/busy-hosts, by the case and the system."""
+    found: dict[tuple[str, str], list[float]] = {}
+    for case, system, *_, value in (record for record in results.records() if record[2:-1] == [figure]):
+        found.setdefault((case, system), []).append(float(value))
+    return found
+
+
 def first_table(command: str, results: Results) -> str:
-    """With its note, and without the samples."""
+    """With its note and the number of timeouts, and without the samples."""
     lines = repeated_report(command, results).splitlines()
     note, rows, *_ = re.split(r"\n\n+", "\n".join(line for line in lines if "\t" not in line).strip())
-    return f"{note}\n\n{rows}"
+    timeouts = [
+        f"{times.count(math.inf)} of {len(times)} for {system} ({case})"
+        for figure in ("detection", "failover")
+        for (case, system), times in trials(results, figure).items()
+        if math.inf in times
+    ]
+    remarks = [f"Runs that timed out, and count as the slowest: {'; '.join(timeouts)}."] if timeouts else []
+    return "\n\n".join([note, rows, *remarks])
+
+
+def best_peers(services: Results, failover: Results, slow_links: Results) -> str:
+    """Muster's default settings against the other system with the lowest median."""
+
+    def dns(label: str) -> dict[str, float]:
+        text = repeated_report("tests/system/services/run", services)
+        systems, cells = (re.findall(rf"^\| {start}[^|]*\| (.*) \|$", text, re.M)[0].split(" | ") for start in ("", label))
+        return {system: float(cell.split()[0]) / (1000 if "ms" in cell else 1) for system, cell in zip(systems, cells)}
+
+    def of_case(wanted: str, samples: dict[tuple[str, str], list[float]]) -> dict[str, float]:
+        return {system: median(times) for (case, system), times in samples.items() if case == wanted}
+
+    def row(label: str, times: dict[str, float]) -> list[str]:
+        seconds, peer = min((seconds, system) for system, seconds in times.items() if not system.startswith("Muster"))
+        return [label, f"{number(times['Muster'])} s", f"{number(seconds)} s ({peer})"]
+
+    locks, detected, step = failovers("lock holder", failover), trials(slow_links, "detection"), "One host steps to 1,500 ms"
+    for (case, system), started in trials(slow_links, "false deaths").items():
+        if case == step:
+            require_repetitions(len(started), system)
+            if (timed := sum(map(math.isfinite, detected.get((case, system), [])))) < len(started):
+                raise ValueError(f"{case}: {system} has a time in only {timed} of {len(started)} runs")
+    rows = [
+        row("A killed process leaves DNS", dns("Killed process leaves DNS")),
+        row("A dead host leaves DNS", dns("Endpoint of a switched-off host")),
+        row("The lock of a killed process passes on", of_case("process killed", locks)),
+        row("The lock of a dead host passes on", of_case("host off", locks)),
+        row("A host behind a round trip of 1.5 s is declared dead", of_case(step, detected)),
+    ]
+    return table(["Time until", "Muster", "Best peer"], rows)
 
 
 def simulations(results: Results, labels: str, *patterns: str) -> list[tuple[str, ...]]:
@@ -205,7 +261,7 @@ def idle_traffic(results: Results) -> str:
 
 
 def mass_failure(results: Results) -> str:
-    """A death that was never detected has no time, so the counts stand beside the times."""
+    """A death that was never detected has no time, so the table also counts the detected deaths."""
     columns = {
         "Deaths": "member faults",
         "Known to all members": "detected by every member",
@@ -224,9 +280,10 @@ def simulator(results: Results) -> str:
     return table(["Members", "CPU time (s)", "Memory (MiB)"], rows)
 
 
-# Each block's function, and the measurement whose results are its argument.
-TABLES: dict[str, tuple[Callable[[Results], str], str]] = {
+# Each block's function, and the measurements whose results are its arguments, separated by spaces.
+TABLES: dict[str, tuple[Callable[..., str], str]] = {
     "summary": (lambda results: verdicts(results, lambda columns: medians(columns, " s")), "outages"),
+    "best-peers": (best_peers, "services failover slow-links"),
     "outages": (outages, "outages"),
     "effects": (effects, "outages"),
     "slow-links": (lambda results: first_table("tests/bench/slow-links", results), "slow-links"),
@@ -240,6 +297,8 @@ TABLES: dict[str, tuple[Callable[[Results], str], str]] = {
     "calls": (calls, "calls"),
     "latency": (latency, "calls"),
     "fleet": (fleet, "fleet"),
+    "many-locks": (lambda results: repeated_report("tests/bench/footprint", results), "many-locks"),
+    "many-names": (lambda results: report(results.output("tests/bench/footprint")), "many-names"),
     "thousand": (thousand, "thousand"),
     "services": (lambda results: repeated_report("tests/system/services/run", results), "services"),
     "registration": (lambda results: repeated_report("tests/system/services/run", results), "registration"),
@@ -250,11 +309,28 @@ TABLES: dict[str, tuple[Callable[[Results], str], str]] = {
     "simulator": (simulator, "simulated"),
 }
 
+# These benchmarks continue after a failed run, account for it in their table, and then exit with status 1.
+REPORT_FAILED_RUNS = {"slow-links", "slow-disks", "cron", "stalls"}
+
+
+def block(name: str, load: Callable[[str], Results]) -> tuple[str, str]:
+    """Returns the commit at which a table was measured, and the table. `load` returns the results of a measurement."""
+    function, sources = TABLES[name]
+    measured, remark = {source: load(source) for source in sources.split()}, ""
+    for source, results in measured.items():
+        if statuses := results.failures():
+            if name not in REPORT_FAILED_RUNS or statuses != [1]:
+                raise ValueError(f"{len(statuses)} of the commands of `{source}` failed, the first with status {statuses[0]}")
+            remark = "\n\nAt least one run failed the benchmark's checks."
+    commits = {results.header("commit") for results in measured.values()}
+    return commits.pop() if len(commits) == 1 else "several commits", function(*measured.values()) + remark
+
 
 def environment(results: dict[str, Results]) -> str:
     """Where and when each measurement was made."""
     places: dict[tuple[str, ...], list[str]] = {}
     for name, one in results.items():
-        places.setdefault(tuple(map(one.header, ("date", "commit", "machine"))), []).append(f"`{name}`")
+        label = f"`{name}`" + (" (failed)" if one.failures() else "")
+        places.setdefault(tuple(map(one.header, ("date", "commit", "machine"))), []).append(label)
     rows = ([", ".join(names), *place] for place, names in sorted(places.items()))
     return table(["Measurements", "Date", "Commit", "Machine"], rows)

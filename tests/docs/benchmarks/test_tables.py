@@ -1,4 +1,4 @@
-"""The generator refuses an unfair comparison."""
+"""The generator refuses an unfair comparison, and never drops a run that did not finish."""
 
 import unittest
 
@@ -47,3 +47,55 @@ class Comparisons(unittest.TestCase):
         output = "\n".join(["== crash 1000", *lines, "every member, worst (s) 0.1", "received in a second, peak 9"])
         text = tables.mass_failure(Results(f"\n$ muster simulate\n{output}\n"))
         self.assertIn("| processes killed | 600 | 500 | 1 | 0.1 | 9 |", text)
+
+
+def block(name: str, outputs: dict[str, str]) -> str:
+    return tables.block(name, lambda source: Results(f"# commit: abc\n\n$ {outputs[source]}"))[1]
+
+
+class UnfinishedRuns(unittest.TestCase):
+    def test_the_samples_of_a_failed_command_are_refused(self) -> None:
+        output = f"tests/bench/outages\n{measured(*[('muster', 20)] * 3).text}\n"
+        self.assertIn("| Muster |", block("summary", {"outages": output}))
+        for status in 1, 124, -9:
+            with self.assertRaisesRegex(ValueError, f"1 of the commands .* status {status}"):
+                block("summary", {"outages": f"{output}# exit status {status}\n"})
+
+    def test_a_failed_round_is_published_with_a_remark(self) -> None:
+        output = "tests/bench/busy-hosts\n## Cron\n\n3 rounds.\n\n| Missed |\n|---|\n| 30 |\n# exit status "
+        self.assertIn("| 30 |\n\nAt least one run failed", block("cron", {"cron": output + "1"}))
+        with self.assertRaisesRegex(ValueError, "status 124"):
+            block("cron", {"cron": output + "124"})
+
+    def test_timeouts_are_counted(self) -> None:
+        samples = "".join(f"stalls\tSerf\tdetection\t{value}\n" for value in (1, "inf", 2))
+        output = f"tests/bench/busy-hosts\n{samples}Note.\n\n| System | Runs |\n|---|---|\n| Serf | 3 |\n"
+        self.assertIn("1 of 3 for Serf", block("stalls", {"stalls": output}))
+
+    def test_a_system_without_samples_is_not_omitted(self) -> None:
+        with self.assertRaisesRegex(ValueError, "serf has 0"):
+            tables.idle(Results("Packets\tmuster\t150\t2\n" * 3))
+
+    def test_a_footprint_table_must_be_complete(self) -> None:
+        output = "tests/bench/footprint\nThe median of 3 runs of 10 s.\n\n| a |\n|---|\n| 1 |\n"
+        for name in "many-locks", "many-names":
+            self.assertIn("| 1 |", block(name, {name: output}))
+            with self.assertRaisesRegex(ValueError, "failed"):
+                block(name, {name: output + "# exit status 1\n"})
+
+    def test_the_best_peer_is_the_fastest_other_system_and_needs_all_its_runs(self) -> None:
+        step, ends = "One host steps to 1,500 ms", ("process killed", "host off")
+        times = {"Muster": 4, "Muster `fast`": 1, "Consul": 5, "etcd": 2}
+        locks = "".join(f"lock holder\t{system}\t{end}\t{time}\n" for system, time in times.items() for end in ends)
+        slow = "".join(f"{step}\t{one}\tfalse deaths\t0\n{step}\t{one}\tdetection\t3\n" for one in ("Muster", "Serf"))
+        outputs = {
+            "services": "tests/system/services/run\nRepetitions: 3.\n|  | Muster | Consul |\n|---|---|---|\n"
+            "| Killed process leaves DNS | 5 ms | 1.50 s |\n| Endpoint of a switched-off host | 1 s | 2 s |\n",
+            "failover": "run\n" + 3 * locks,
+            "slow-links": "run\n" + 3 * slow,
+        }
+        for row in "leaves DNS | 0.005 s | 1.50 s (Consul) |", "passes on | 4.00 s | 2.00 s (etcd) |":
+            self.assertIn(row, block("best-peers", outputs))
+        outputs["slow-links"] += f"{step}\tSerf\tfalse deaths\t1\n"
+        with self.assertRaisesRegex(ValueError, "only 3 of 4 runs"):
+            block("best-peers", outputs)
