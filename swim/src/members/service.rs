@@ -153,7 +153,7 @@ impl Service {
             .chain(&self.details.host)
     }
 
-    /// Whether both are the same server. One with a host name stays so when that resolves anew.
+    /// Whether both are the same server. One with a host name stays so when that resolves again.
     pub(crate) fn is_at_place_of(&self, other: &Service) -> bool {
         (self.port, &self.details.host) == (other.port, &other.details.host)
             && (self.details.host.is_some() || self.address == other.address)

@@ -64,6 +64,26 @@ fn every_report_has_a_figure_in_every_column() {
 }
 
 #[test]
+fn a_report_counts_what_did_not_finish() {
+    for name in ["e4", "e5", "e6"] {
+        let experiment = Experiment::named(name).expect("the experiment exists");
+        let cell = &experiment.cells(Scale::Reduced, 1, 1)[0];
+        let says_so = |outcome: &Outcome| {
+            let report = experiment.report(&[Result { cell, outcome }]);
+            let mut figures = report.rows.iter().flat_map(|row| &row.cells);
+            figures.any(|figure| figure.ends_with("(1 unfinished)"))
+        };
+        let mut outcome = outcome(cell);
+        assert!(!says_so(&outcome), "{name}");
+        outcome.settled_after = None;
+        if let Some(fate) = outcome.fates.first_mut() {
+            fate.everywhere = None;
+        }
+        assert!(says_so(&outcome), "{name}");
+    }
+}
+
+#[test]
 fn a_title_names_the_sizes_that_ran() {
     let title = |name: &str, scale: Scale| {
         let experiment = Experiment::named(name).expect("the experiment exists");

@@ -84,7 +84,8 @@ def run(folder: Path, smoke: bool) -> None:
         "Failover on slow disks",
         f"Each run has three voters or servers, whose data is in RAM. After every sync has been delayed for {ADAPTATION} s, "
         "the coordinator or leader is killed. The time runs until another one reports that it has taken over, "
-        f"for at most {PATIENCE} s. The syncs of the survivors are counted until there is none for {QUIET} s, so "
+        f"for at most {PATIENCE} s. The syncs of the survivors are counted until there is none for {QUIET} s, "
+        f"but for at most {PATIENCE} s, so "
         f"Muster's include the verdict. They are not counted after a timeout. {load}",
         ["Sync", "System", "Runs", "Replaced after", "Syncs per voter"],
         [row(samples, f"{sync} ms", system, rounds) for sync, system in cases],

@@ -67,7 +67,7 @@ def measurements(smoke: bool) -> list[Measurement]:
     etcd, zookeeper, consul = (f"--presets none --peers {name}" for name in ("etcd", "zookeeper", "consul"))
     crash = "<(sed s/crash-host/crash/ sidecar/examples/scenarios/rack.toml)"
     return [
-        Measurement("outages", 450, [["tests/bench/outages" + " --members 4 --outages 1 --failures 3" * smoke]]),
+        Measurement("outages", 1100, [["tests/bench/outages" + " --members 4 --outages 1 --failures 3" * smoke]]),
         Measurement("slow-links", 430, [["tests/bench/slow-links --parts slow" + " --smoke" * smoke]]),
         Measurement("slow-disks", 260, [["tests/bench/busy-hosts --parts disks" + " --smoke" * smoke]]),
         Measurement("cron", 720, [[f"{ONE_RELEASE} tests/bench/busy-hosts --parts cron" + " --smoke" * smoke]]),

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use super::{Experiment, Result, Row, Scale, SetUp, Size, row, seconds, thousands};
+use super::{
+    Experiment, Result, Row, Scale, SetUp, Size, row, seconds, thousands, with_unfinished,
+};
 use crate::base::Config;
 use crate::sim::network::Latency;
 use crate::sim::scenario::{Fate, Fault, Scenario, Spread, Step, Whom};
@@ -244,7 +246,9 @@ fn threshold_figures(results: &[Result<'_>]) -> Vec<String> {
     let everywhere = Spread::of(fates().filter_map(|fate: &Fate| fate.everywhere));
     let mut figures = Vec::new();
     for spread in [&first, &everywhere] {
-        figures.extend([0.5, 0.99, 0.999].map(|part| seconds(spread.quantile(part))));
+        let [median, high, highest] = [0.5, 0.99, 0.999].map(|of| seconds(spread.quantile(of)));
+        let unfinished = first.count().saturating_sub(spread.count());
+        figures.extend([median, high, with_unfinished(highest, unfinished)]);
     }
     figures.push(format!("{} of {}", first.count(), fates().count()));
     let false_deaths = results

@@ -281,6 +281,14 @@ fn seconds(duration: Option<Duration>) -> String {
     duration.map_or_else(dash, |duration| format!("{:.2}", duration.as_secs_f64()))
 }
 
+/// A time covers only the runs or faults that have one, so it says how many have none.
+fn with_unfinished(time: String, count: usize) -> String {
+    match count {
+        0 => time,
+        _ => format!("{time} ({count} unfinished)"),
+    }
+}
+
 fn dash() -> String {
     "-".to_owned()
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{Experiment, Result, Row, Scale, SetUp, Size, row, seconds};
+use super::{Experiment, Result, Row, Scale, SetUp, Size, row, seconds, with_unfinished};
 use crate::base::Config;
 use crate::sim::scenario::{Fault, Scenario, Settle, Spread, Start, Step, Whom};
 
@@ -273,7 +273,7 @@ fn bootstrap_figures(results: &[Result<'_>]) -> Vec<String> {
         .max();
     vec![
         seconds(spread.median()),
-        seconds(spread.worst()),
+        with_unfinished(seconds(spread.worst()), results.len() - spread.count()),
         sizes.unwrap_or(0).to_string(),
     ]
 }
@@ -281,7 +281,8 @@ fn bootstrap_figures(results: &[Result<'_>]) -> Vec<String> {
 fn crash_figures(results: &[Result<'_>]) -> Vec<String> {
     let outcomes = || results.iter().map(|result| result.outcome);
     let fates = outcomes().flat_map(|outcome| &outcome.fates);
-    let everywhere = Spread::of(fates.filter_map(|fate| fate.everywhere));
+    let everywhere = Spread::of(fates.clone().filter_map(|fate| fate.everywhere));
+    let unfinished = fates.count() - everywhere.count();
     // Members that are cut off see all others disappear, so count only sizes near the full size.
     let sizes = outcomes().map(|outcome| {
         let whole = outcome.sizes.keys().max().copied().unwrap_or(0);
@@ -295,7 +296,7 @@ fn crash_figures(results: &[Result<'_>]) -> Vec<String> {
     let most = |of: fn(&Result<'_>) -> u64| results.iter().map(of).max().unwrap_or(0) as f64;
     vec![
         seconds(everywhere.median()),
-        seconds(everywhere.worst()),
+        with_unfinished(seconds(everywhere.worst()), unfinished),
         sizes.max().unwrap_or(0).to_string(),
         changes.unwrap_or(0).to_string(),
         kilobytes(mean(|result| result.outcome.traffic.bytes_received)),

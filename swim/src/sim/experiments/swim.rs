@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{Experiment, Result, Scale, SetUp, Size, row};
+use super::{Experiment, Result, Scale, SetUp, Size, row, with_unfinished};
 use crate::base::Config;
 use crate::sim::scenario::{Fault, Scenario, Settle, Spread, Start, Step, Whom};
 
@@ -102,10 +102,11 @@ fn period_figures(results: &[Result<'_>]) -> Vec<String> {
     let spread = Spread::of(fates().filter_map(|fate| Some(fate.everywhere? - fate.first?)));
     let mean = first.iter().sum::<f64>() / (first.len() as f64).max(1.0);
     let median = spread.median().map(in_periods);
+    let median = median.map_or_else(super::dash, |median| format!("{median:.2}"));
     vec![
         messages(results),
-        format!("{mean:.2}"),
-        median.map_or_else(super::dash, |median| format!("{median:.2}")),
+        with_unfinished(format!("{mean:.2}"), fates().count() - first.len()),
+        with_unfinished(median, fates().count() - spread.count()),
     ]
 }
 
