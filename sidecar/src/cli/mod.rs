@@ -291,8 +291,13 @@ pub fn main() -> ExitCode {
 
 /// clap also suggests the commands that it hides.
 fn without_hidden_suggestions(mut error: clap::Error) -> clap::Error {
-    let key = ContextKind::SuggestedSubcommand;
-    if let Some(ContextValue::Strings(mut names)) = error.get(key).cloned() {
+    for key in [
+        ContextKind::SuggestedSubcommand,
+        ContextKind::ValidSubcommand,
+    ] {
+        let Some(ContextValue::Strings(mut names)) = error.get(key).cloned() else {
+            continue;
+        };
         let all = Cli::command();
         names.retain(|name| {
             !all.find_subcommand(name)

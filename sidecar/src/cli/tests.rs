@@ -116,6 +116,8 @@ fn the_help_names_every_exit_status() {
 #[test]
 fn no_hidden_command_is_suggested() {
     let said = |line| super::without_hidden_suggestions(parse(line).unwrap_err()).to_string();
+    let all = said("muster --socket /s");
+    assert!(all.contains("members") && !all.contains("janitor"), "{all}");
     assert!(!said("muster monitor").contains("janitor"));
     assert!(said("muster member").contains("'members'"));
 }

@@ -10,7 +10,7 @@ use crate::cli::{Failure, Format, OutputArgs};
 
 const EXAMPLES: &str = "\
 The web page, `muster doctor` and the metrics show the same list. A problem stays until it has
-ended, also while agents restart. Dismiss that of a service that is retired.
+ended, even if agents restart. If you have retired a service, dismiss its problem.
 
 Examples:
   muster problems

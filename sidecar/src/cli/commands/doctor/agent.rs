@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use muster_client::Error;
-use muster_swim::{SeedError, limits};
+use muster_swim::SeedError;
 
 use super::finding::Finding;
 use crate::cli::output::messages;
@@ -85,12 +85,13 @@ pub(super) fn outages(report: &StatusReport) -> Vec<Finding> {
 /// Checks the local health score. `is_unheard` means that some buddies do not respond, which also
 /// worsens the score.
 pub(super) fn timers(status: &Status, is_unheard: bool) -> Finding {
-    let found = format!(
-        "health {} of {}, timers fired late {} times since startup",
-        status.health,
-        limits::HEALTH,
-        status.stats.late
-    );
+    let state = match status.health {
+        0 => "the agent keeps up",
+        1..STARVED => "the agent is sometimes slow",
+        _ => "the agent is short of CPU or poorly connected",
+    };
+    let late = status.stats.late;
+    let found = format!("{state}; timers fired late {late} times since startup");
     let advice = if is_unheard || status.stats.late == 0 {
         "other members respond late or suspect this one: check its network, and the buddies \
          below. Until then, it detects failures more slowly"
