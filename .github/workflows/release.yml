@@ -37,6 +37,13 @@ jobs:
       - uses: actions/checkout@v4
       - name: Install Rust
         run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
+      - name: Check that the tag names this version
+        if: github.ref_type == 'tag'
+        run: |
+          if ! grep -qxF "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml; then
+            echo "::error::$GITHUB_REF_NAME is not the version in Cargo.toml. Change one of them."
+            exit 1
+          fi
       - name: Install the tools
         run: |
           sudo apt-get update
@@ -52,6 +59,7 @@ jobs:
       - name: Build the wheel
         env:
           MATURIN_PEP517_ARGS: --zig --compatibility manylinux2014
+          CARGO_PROFILE_FFI_OPT_LEVEL: 3
         run: pip wheel --no-deps --wheel-dir target/dist ./bindings/python
       - name: Build the npm package
         working-directory: bindings/node
@@ -85,7 +93,8 @@ jobs:
           GH_REPO: ${{ github.repository }}
         run: |
           tag=$GITHUB_REF_NAME
-          if ! is_draft=$(gh release view "$tag" --json isDraft --jq .isDraft); then
+          is_draft=$(gh release list --limit 1000 --json tagName,isDraft --jq ".[] | select(.tagName == \"$tag\").isDraft")
+          if [ -z "$is_draft" ]; then
             gh release create "$tag" --draft --verify-tag --title "Muster ${tag#v}" --notes "See CHANGELOG.md." assets/* SHA256SUMS
           elif [ "$is_draft" = true ]; then
             gh release upload "$tag" --clobber assets/* SHA256SUMS
