@@ -25,18 +25,12 @@ readonly RELEASE_STEPS=(
     "mutations:break each rule of the protocol, and check that a test fails"
 )
 
-# Runs a command with a release profile that builds quickly.
-quick_release() {
-    CARGO_PROFILE_RELEASE_LTO=off CARGO_PROFILE_RELEASE_CODEGEN_UNITS=16 CARGO_PROFILE_RELEASE_OPT_LEVEL=1 "$@"
-}
-
-# Builds libmuster as it is shipped, and a static binary. Both share their dependencies, have
-# no debug assertions, and are less optimized than a release.
+# Builds libmuster and a static binary as they are in the wheel. Both share their dependencies, and have no debug assertions.
 build_shipped() {
     MUSTER_STATIC=$(realpath -m "$TARGET/ffi/muster")
     export MUSTER_STATIC
-    quick_release cargo build --profile ffi --package muster-ffi --locked --quiet &&
-        quick_release cargo rustc --profile ffi --package muster-cluster --bin muster --locked --quiet -- \
+    cargo build --profile ffi --package muster-ffi --features muster-cluster/default --locked --quiet &&
+        cargo rustc --profile ffi --package muster-cluster --bin muster --locked --quiet -- \
             -C target-feature=+crt-static
 }
 
@@ -46,6 +40,7 @@ build_shipped() {
 step_features() {
     RUSTDOCFLAGS="-D warnings" cargo doc --quiet "${WORKSPACE[@]}" --no-deps --document-private-items &&
         cargo clippy --package muster-swim --locked -- -D warnings &&
+        cargo clippy --package muster-ffi --locked -- -D warnings &&
         cargo clippy --package muster-cluster --no-default-features --lib --example embedded --locked -- -D warnings &&
         CUSTOM_LIBFUZZER_PATH=/dev/null cargo clippy --manifest-path tests/fuzz/.crate/Cargo.toml --config Cargo.toml \
             --target-dir "$TARGET" --locked -- -D warnings
@@ -69,17 +64,29 @@ step_valgrind() {
 
 needs_wheel() { needs_examples && need_python wheel "${TEST_PYTHON[@]}" && need_python twine twine==7.0.0; }
 
+# Prints the crates of a build with their features.
+crates_of() {
+    cargo tree --locked --edges normal,build --prefix none --format '{p} {f}' "$@" | sed '/^muster-ffi /d; s/ (\*)//' | sort -u
+}
+
+# A crate with other features in the wheel's library than in its command is compiled twice, with all that depend on it.
+wheel_compiles_once() {
+    local features
+    features=$(sed -n 's/^features = \["\(.*\)"\]/\1/p' bindings/python/pyproject.toml)
+    diff <(crates_of --package muster-cluster) <(crates_of --package muster-ffi --features "$features")
+}
+
 step_wheel() {
     local wheels
     wheels=$(realpath -m "$TARGET/wheels")
-    build_shipped && build_go_examples || return
+    wheel_compiles_once && build_shipped && build_go_examples || return
     rm -rf "$wheels" && install_lines Python | sed "s|^pip install|pip wheel --quiet --no-deps --wheel-dir $wheels|" >"$wheels.sh" &&
         # The portable wheel has another linker, so Cargo can reuse nothing for it.
         echo "export CARGO_PROFILE_FFI_OPT_LEVEL=0" >>"$wheels.sh" &&
         install_lines Python 2 | sed -n "s|pip wheel|& --quiet --wheel-dir $wheels/anywhere|p" >>"$wheels.sh" &&
         MUSTER_ROOT=$PWD URL=file://$(make_repository) CARGO_TARGET_DIR=$(realpath "$TARGET") PATH="$MUSTER_PYTHON:$PATH" \
             GIT_CONFIG_COUNT=1 GIT_CONFIG_KEY_0=core.hooksPath GIT_CONFIG_VALUE_0=$PWD/tests/lib/hooks \
-            quick_release bash -e "$wheels.sh" &&
+            bash -e "$wheels.sh" &&
         "$MUSTER_PYTHON/twine" check --strict "$wheels"/*.whl "$wheels"/anywhere/*manylinux*.whl || return
     need_python wheel "${TEST_PYTHON[@]}" &&
         install_wheel "$wheels" && test_python tests/wheel.py &&
@@ -118,7 +125,7 @@ step_install() {
     for crate in muster-swim muster-client muster-cluster; do
         sed -i "s|^cargo install|& --config profile.ffi.package.$crate.opt-level=0|" "$into.sh"
     done
-    URL=file://$(make_repository) quick_release bash -e "$into.sh" && "$into/bin/muster" --version &&
+    URL=file://$(make_repository) bash -e "$into.sh" && "$into/bin/muster" --version &&
         cargo publish --workspace --dry-run --allow-dirty --locked
 }
 
