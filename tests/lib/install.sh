@@ -189,14 +189,15 @@ need_npm() {
     local folder
     need_node || return
     folder=$(realpath -m "$TOOLS/npm-$(basename "$1")-$(cksum <"$1/package-lock.json" | cut -d' ' -f1)")
-    [ -e "$folder/installed" ] || installing "the npm packages of $1" || return 0
+    # The marker is among the packages, because an `npm ci` in the checkout deletes those through the link.
+    [ -e "$folder/node_modules/.installed" ] || installing "the npm packages of $1" || return 0
     ! planning || return 0
     mkdir -p "$TOOLS"
     (
         flock 9
-        [ ! -e "$folder/installed" ] || exit 0
+        [ ! -e "$folder/node_modules/.installed" ] || exit 0
         mkdir -p "$folder" && cp "$1"/package{,-lock}.json "$folder" && cd "$folder" &&
-            npm ci --include=dev --ignore-scripts --no-audit --no-fund --loglevel=error && touch installed
+            npm ci --include=dev --ignore-scripts --no-audit --no-fund --loglevel=error && touch node_modules/.installed
     ) 9>"$TOOLS/npm.lock" || return
     # Another step may be using the link.
     [ "$1/node_modules" -ef "$folder/node_modules" ] || { rm -rf "$1/node_modules" && ln -s "$folder/node_modules" "$1/node_modules"; }
