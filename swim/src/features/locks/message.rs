@@ -184,6 +184,12 @@ pub(crate) const ORIGIN: Field<Origin> = Field::new(1);
 /// The optional field of `Want`: a bit for the position of each request by a cron job.
 const CRON_JOBS: Field<u128> = Field::new(2);
 
+/// The optional field of `HandOver`: the `left_ms` of its first held locks.
+const LEASES_LEFT: Field<Vec<u32>> = Field::new(3);
+
+/// How many of those fit. Each takes up to five bytes.
+const MOST_LEASES_LEFT: usize = limits::FIELDS_BYTES / 5 - 2;
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Origin {
     pub(crate) id: OperationId,
@@ -231,6 +237,14 @@ impl Request {
                     .trailer(),
             );
         }
+        if let Request::HandOver { held, .. } = self {
+            let left = held
+                .iter()
+                .map_while(|of| of.left_ms)
+                .take(MOST_LEASES_LEFT);
+            let left = Some(Vec::from_iter(left)).filter(|left| !left.is_empty());
+            bytes.extend(Fields::default().with(LEASES_LEFT, left.as_ref()).trailer());
+        }
         bytes
     }
 
@@ -239,6 +253,14 @@ impl Request {
         if let (Request::Want { wants, .. }, Some(bits)) = (&mut request, fields.get(CRON_JOBS)) {
             for (at, (_, terms)) in wants.iter_mut().enumerate() {
                 terms.is_cron = bits >> at & 1 == 1;
+            }
+        }
+        if let Request::HandOver { held, .. } = &mut request {
+            for (held, left) in held
+                .iter_mut()
+                .zip(fields.get(LEASES_LEFT).unwrap_or_default())
+            {
+                held.left_ms = Some(left);
             }
         }
         Some((request, fields))
@@ -377,6 +399,10 @@ pub(crate) struct Held {
     pub(crate) by: Requester,
     pub(crate) request: u64,
     pub(crate) token: Token,
+    /// The rest of its lease, which is encoded in the field [`LEASES_LEFT`]. Without it, the
+    /// successor assumes the longest lease that any coordinator may have granted.
+    #[serde(skip)]
+    pub(crate) left_ms: Option<u32>,
 }
 
 /// Maximum number of lock requests in one call. Further requests go in later calls.

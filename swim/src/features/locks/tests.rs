@@ -62,6 +62,7 @@ fn held() -> Vec<Held> {
         by: requester(),
         request: 5,
         token: TOKEN,
+        left_ms: None,
     }]
 }
 
@@ -550,4 +551,36 @@ fn the_longest_requests_on_terms_and_all_pauses_fit_into_a_call() {
     for request in [on_terms, pauses] {
         assert!(encode(&request).len() <= limits::CALL_BYTES);
     }
+}
+
+#[test]
+fn a_handover_has_the_rest_of_as_many_leases_as_fit_in_its_trailer() {
+    let encoded = |count, left_ms| {
+        let held = vec![
+            Held {
+                left_ms,
+                ..held().remove(0)
+            };
+            count
+        ];
+        Request::HandOver {
+            epoch: Epoch(7),
+            index: 0,
+            count: 1,
+            held,
+            free: Vec::new(),
+            wait_ms: 0,
+        }
+        .encode()
+    };
+    let trailer = vec![5, 3, 3, 1, 0xac, 2];
+    assert_eq!(encoded(1, Some(300)), [encoded(1, None), trailer].concat());
+    let Some((Request::HandOver { held, .. }, _)) = Request::decode(&encoded(300, Some(u32::MAX)))
+    else {
+        panic!("it cannot be decoded");
+    };
+    assert_eq!(
+        (held[201].left_ms, held[202].left_ms),
+        (Some(u32::MAX), None)
+    );
 }

@@ -103,6 +103,34 @@ fn a_lock_survives_a_restart_of_any_agent_and_nobody_else_gets_it() {
 }
 
 #[test]
+fn a_handover_neither_lengthens_nor_shortens_a_lease_that_is_not_resumed() {
+    for (seed, protocol) in [(0, 8), (1, 8), (2, 7), (3, 7)] {
+        let (mut cluster, pids) = crate::verdicts::agreed_with(seed, 5, |at| {
+            let mut launch = muster_swim::sim::Launch::numbered(at);
+            launch.config.protocol = protocol;
+            launch
+        });
+        cluster.run_for(secs(30));
+        let leader = coordinator(&cluster).unwrap();
+        let at = [leader, follower(&cluster, &pids)][seed as usize % 2];
+        let other = *pids.iter().find(|pid| ![at, leader].contains(pid)).unwrap();
+        let holder = acquire(&mut cluster, at);
+        let waiter = cluster.lock(other, new(None)).unwrap();
+        stop(&mut cluster, at, true);
+        cluster.restart(at);
+        if at != leader {
+            cluster.run_for(secs(2));
+            stop(&mut cluster, leader, true);
+        }
+        until_held(&mut cluster, other, waiter, 10_000).expect("the lease expires");
+        assert!(cluster.now() >= holder.until, "seed {seed}");
+        // The handover of release 0.5 lacks the times.
+        let late = cluster.now() - holder.until;
+        assert_eq!(late < ms(700), protocol == 8, "seed {seed}: {late:?}");
+    }
+}
+
+#[test]
 fn a_pause_and_its_end_survive_an_immediate_crash_of_the_only_agent() {
     [7, 8].into_iter().for_each(crash_after_pauses);
 }

@@ -11,6 +11,9 @@ use crate::features::locks::message::{Held, ITEMS, Request, Terms, Value};
 use crate::history::Epoch;
 use crate::members::Name;
 
+/// The bytes of a part other than its locks.
+const HEAD: usize = 64 + limits::FIELDS_BYTES;
+
 /// The locks that were held when the previous coordinator resigned.
 #[derive(Debug)]
 pub(super) struct Inherited {
@@ -20,6 +23,8 @@ pub(super) struct Inherited {
     known_from: Time,
     /// How many parts have arrived, and how many there are.
     parts: (u32, u32),
+    /// When the first part arrived.
+    arrived: Time,
 }
 
 /// Locks that are held, and those that are known to be free.
@@ -51,9 +56,12 @@ impl Coordinator {
         } else {
             millis(wait).saturating_add(1)
         };
-        let parts = table.parts(wait_ms > 0);
+        let parts = table.parts(wait_ms > 0, cx);
         let count = u32::try_from(parts.len()).unwrap_or(u32::MAX);
-        for (index, Part { held, free }) in (0..).zip(parts) {
+        for (index, Part { mut held, free }) in (0..).zip(parts) {
+            // Only the first have room for the rest of their lease. It matters for those that are
+            // no longer renewed.
+            held.sort_by_key(|of| of.left_ms);
             let request = Request::HandOver {
                 epoch,
                 index,
@@ -84,6 +92,7 @@ impl Coordinator {
             locks: Part::default(),
             known_from: now + wait + wait / DRIFT_DIVISOR,
             parts: (0, count),
+            arrived: now,
         });
         self.inherited = first.or(self.inherited.take().filter(is_next));
         if let Some(inherited) = &mut self.inherited {
@@ -96,12 +105,13 @@ impl Coordinator {
 
 impl Table {
     /// Adds the locks that the previous coordinator handed over. No other lock can then be held.
-    pub(super) fn inherit(&mut self, last: Inherited, now: Time) -> Vec<Name> {
+    /// Returns when their leases expire.
+    pub(super) fn inherit(&mut self, last: Inherited, now: Time) -> Vec<(Name, Time)> {
         for name in last.locks.free {
             self.locks.entry(name).or_default().is_known = true;
         }
         self.is_inherited = last.known_from <= now;
-        let mut names = Vec::new();
+        let mut expiries = Vec::new();
         for held in last.locks.held {
             // If the holder has already reported, its own information is more accurate.
             if self
@@ -120,22 +130,23 @@ impl Table {
                 is_drained: false,
                 terms: Terms::default(),
             };
-            self.set_holder(
-                &held.name,
-                Grant::new(by, held.token, self.tenure.known_from, now),
-            );
-            names.push(held.name);
+            let latest = self.tenure.known_from;
+            let left = held.left_ms.map(|left| Duration::from_millis(left.into()));
+            let end_of = |left: Duration| last.arrived + left + left / DRIFT_DIVISOR;
+            let expires = left.map_or(latest, end_of).min(latest);
+            self.set_holder(&held.name, Grant::new(by, held.token, expires, now));
+            expiries.push((held.name, expires));
         }
         self.tenure.known_from = last
             .known_from
             .min(self.tenure.known_from)
             .max(self.settled_from);
-        names
+        expiries
     }
 
     /// What the next coordinator needs of the table, in parts that each fit into a call.
-    fn parts(&self, includes_free: bool) -> Vec<Part> {
-        let (mut parts, mut part, mut room) = (Vec::new(), Part::default(), Room::after(64));
+    fn parts(&self, includes_free: bool, cx: &LeaseContext<'_>) -> Vec<Part> {
+        let (mut parts, mut part, mut room) = (Vec::new(), Part::default(), Room::after(HEAD));
         for (
             name,
             Lock {
@@ -151,6 +162,11 @@ impl Table {
                     by: holder.by.requester.clone(),
                     request: holder.by.request,
                     token: holder.token,
+                    left_ms: cx
+                        .agreed
+                        .version()
+                        .has_fields()
+                        .then(|| millis(holder.expires.since(cx.now)).saturating_add(1)),
                 });
             if held.is_none() && !(includes_free && *is_known) {
                 continue;
@@ -158,7 +174,7 @@ impl Table {
             let item = held.as_ref().ok_or(name);
             if part.held.len() + part.free.len() == ITEMS || !room.fits(&item) {
                 parts.push(std::mem::take(&mut part));
-                room = Room::after(64);
+                room = Room::after(HEAD);
                 room.fits(&item);
             }
             match held {

@@ -388,9 +388,8 @@ impl Coordinator {
         let is_over = table.tenure.is_handed_over;
         let of_last = |last: &mut Inherited| last.is_of(leading.previous, cx.family);
         if let Some(last) = self.inherited.take_if(of_last) {
-            let ends = table.tenure.known_from;
-            for name in table.inherit(last, cx.now) {
-                self.timers.set(Timer::Ends(name), ends);
+            for (name, expires) in table.inherit(last, cx.now) {
+                self.timers.set(Timer::Ends(name), expires.max(cx.now));
             }
             self.timers
                 .set(Timer::Known, table.settled_from.max(cx.now));
