@@ -188,6 +188,8 @@ def unlisted(period: Period) -> Iterator[str]:
     for answer in having("problems", period.history):
         problems, host, began = answer["problems"], answer["host"], answer["began"]
         down = {one for fault in period.faults if fault.first <= began <= fault.last for one in fault.hosts}
+        # The operator's removal ends the problem.
+        down -= {one["host"] for one in having("retired", period.history) if one["t"] <= answer["t"]}
         seen = [one for one in events if one["host"] == host and one["t"] <= began]
         # A new instance is reachable before it is admitted.
         changes = [one for one in seen if one["type"] in ("member-dead", "member-reachable", "member-up")]
