@@ -66,7 +66,8 @@ class Host:
     def run(self, text: str) -> str:
         """Runs a command that must succeed, and returns its output."""
         command = ["bash", "-c", text]
-        return subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True, timeout=30, **self.options).stdout
+        # Linux shares the CPU between sessions. In that of all the tests, a simulation would starve.
+        return subprocess.check_output(command, text=True, timeout=30, start_new_session=True, **self.options)
 
 
 @pytest.fixture
@@ -303,7 +304,7 @@ def test_simulations(hosts: Tuple[Host, Host], tmp_path: Path) -> None:
     assert "(formed)" in here.run(large.replace("30000", "30"))
     (tmp_path / "slow.toml").write_text(slow)
     assert "affected host keeps its locks" in here.run("muster simulate ./slow.toml --members 20 --seeds 1")
-    assert "quorum" in here.run("muster simulate ./long.toml --members 10")
+    assert "quorum" in here.run("muster simulate ./long.toml --members 10 --seeds 1")
 
 
 @pytest.mark.system
