@@ -104,7 +104,7 @@ impl Cluster {
         );
         self.agreement_check.on_restore(&of.name);
         if self.up().is_empty() {
-            self.agreement_check = Default::default();
+            self.agreement_check.on_restore_of_all();
         }
     }
 

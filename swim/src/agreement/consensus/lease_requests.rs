@@ -100,7 +100,7 @@ impl Consensus {
             is_stored: true,
             save_time: self.disk.time,
             lock_expiry: Some(self.leases.lock_leases.left(now)),
-            pacing: None,
+            ..Trailer::default()
         };
         self.write_with(
             ballot.pid,
@@ -230,12 +230,12 @@ impl Consensus {
         };
         let trailer = Trailer {
             lock_expiry: Some(self.leases.lock_window()),
-            is_stored: false,
-            save_time: Duration::ZERO,
+
             pacing: Some(Pacing {
                 round_trip: self.leases.round_trip().max(self.leases.waited(now)),
                 next: self.next_ask.since(now),
             }),
+            ..Trailer::default()
         };
         let silent: SmallVec<[u64; limits::VOTERS]> = self.silent().collect();
         for voter in silent {

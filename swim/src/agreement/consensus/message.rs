@@ -41,7 +41,7 @@ pub(super) enum ConsensusMessage {
     Outbid { ballot: Ballot, promised: Ballot },
 }
 
-/// What follows a lease request or a grant. Earlier releases ignore the parts that they lack.
+/// What follows a message. Earlier releases ignore the parts that they lack.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Trailer {
     /// The time until all lock leases have expired.
@@ -52,6 +52,8 @@ pub(super) struct Trailer {
     pub(super) is_stored: bool,
     /// Only in a grant: how long a save takes at the voter. It is sent in milliseconds.
     pub(super) save_time: Duration,
+    /// Only with the end of a log: the hash of the entries before that.
+    pub(super) prefix_hash: Option<u64>,
 }
 
 /// How the leader's requests fare. Both times are sent in milliseconds.
@@ -67,7 +69,10 @@ impl ConsensusMessage {
     pub(super) fn write(&self, trailer: Trailer) -> Vec<u8> {
         let millis = |time: Duration| u16::try_from(time.as_millis()).unwrap_or(u16::MAX);
         let bytes = match (trailer.lock_expiry, trailer.pacing) {
-            (None, _) => postcard::to_allocvec(self),
+            (None, _) => match trailer.prefix_hash {
+                Some(hash) => postcard::to_allocvec(&(self, hash.to_le_bytes())),
+                None => postcard::to_allocvec(self),
+            },
             (Some(expiry), None) if trailer.is_stored => {
                 postcard::to_allocvec(&(self, expiry, true, millis(trailer.save_time)))
             }
@@ -82,6 +87,13 @@ impl ConsensusMessage {
     pub(super) fn read(bytes: &[u8]) -> Result<(ConsensusMessage, Trailer), DropReason> {
         let (message, rest) =
             postcard::take_from_bytes(bytes).map_err(|_| DropReason::Malformed)?;
+        if let ConsensusMessage::Log(_) = message {
+            let trailer = Trailer {
+                prefix_hash: rest.first_chunk().copied().map(u64::from_le_bytes),
+                ..Trailer::default()
+            };
+            return Ok((message, trailer));
+        }
         let Ok((lock_expiry, rest)) = postcard::take_from_bytes::<Duration>(rest) else {
             return Ok((message, Trailer::default()));
         };
@@ -99,6 +111,7 @@ impl ConsensusMessage {
             Trailer {
                 lock_expiry,
                 pacing,
+                prefix_hash: None,
                 is_stored: rest.first() == Some(&1),
                 save_time: postcard::from_bytes::<(bool, u16)>(rest)
                     .map_or(Duration::ZERO, |of| Duration::from_millis(of.1.into())),

@@ -7,6 +7,7 @@
 
 mod bound;
 mod distances;
+mod divergence;
 mod durability;
 mod election_pace;
 mod lease;
@@ -320,6 +321,10 @@ impl Consensus {
             return Ok(());
         }
         let facts = self.facts(from.0);
+        if !self.is_over() && self.has_diverged(&message, trailer, &facts) {
+            self.discard_log(now);
+            return Ok(());
+        }
         if facts.is_outdated(&message) {
             return Ok(());
         }
@@ -635,7 +640,8 @@ impl Consensus {
     #[cfg(feature = "sim")]
     pub(crate) fn extent(&self) -> ((u32, u64), u64) {
         let state = self.log.lock();
-        (state.accepted(), state.entries.len() as u64)
+        let Ballot { n, pid, .. } = state.accepted();
+        ((n, pid), state.entries.len() as u64)
     }
 
     /// Asserts the invariants. For the simulator and tests.

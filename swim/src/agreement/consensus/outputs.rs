@@ -26,8 +26,10 @@ pub(crate) enum Output {
     Save { ticket: u64, writes: Vec<Write> },
     /// Send this message.
     Send(Outgoing),
-    /// The next committed entry of this configuration.
-    Committed(LogEntry),
+    /// The next committed entry of this configuration, and when it reached this voter.
+    Committed(LogEntry, Time),
+    /// The log is empty, and its entries will be committed again from the first.
+    Discarded,
 }
 
 impl Consensus {
@@ -39,7 +41,7 @@ impl Consensus {
         let mut queues = [&mut self.held_log, &mut self.held].into_iter();
         let ready = queues.find(|queue| queue.front().is_some_and(|of| of.0 <= self.disk.saved))?;
         let (_, output) = ready.pop_front()?;
-        if let Output::Committed(_) = output {
+        if let Output::Committed(..) = output {
             self.taken += 1;
         }
         Some(output)
@@ -54,6 +56,7 @@ impl Consensus {
         if let Some(paxos) = &mut self.paxos {
             paxos.take_outgoing_messages(&mut messages);
         }
+        self.log.lock().note_arrivals(now);
         self.save_log(now);
         for message in messages {
             let (to, message) = match message {
@@ -69,12 +72,13 @@ impl Consensus {
                 break;
             }
             let entry = state.entries[self.queued].clone();
+            let arrived = state.arrivals[self.queued];
             drop(state);
             self.queued += 1;
             // Entries after a configuration's last cut do not count as decided.
             self.finished = matches!(&entry, LogEntry::Cut(cut) if cut.voters.is_some());
             self.held_log
-                .push_back((self.disk.last, Output::Committed(entry)));
+                .push_back((self.disk.last, Output::Committed(entry, arrived)));
             if self.finished {
                 // No later save of this log follows.
                 return self.save_changes();
@@ -117,7 +121,11 @@ impl Consensus {
     }
 
     pub(super) fn write(&mut self, to: u64, message: &ConsensusMessage) {
-        self.write_with(to, message, Trailer::default());
+        let trailer = Trailer {
+            prefix_hash: self.prefix_hash(message),
+            ..Trailer::default()
+        };
+        self.write_with(to, message, trailer);
     }
 
     /// Queues a message.

@@ -10,7 +10,7 @@ use omnipaxos::storage::{Entry, NoSnapshot, StopSign, Storage, StorageOp, Storag
 
 use crate::agreement::Write;
 use crate::base::config::longest_under;
-use crate::base::limits;
+use crate::base::{Time, limits};
 use crate::history::LogEntry;
 
 impl Entry for LogEntry {
@@ -33,6 +33,8 @@ pub(super) struct LogState {
     /// before 0.4 ignore it.
     lock_bound: Duration,
     pub(super) entries: Vec<LogEntry>,
+    /// Since when this process has had each entry.
+    pub(super) arrivals: Vec<Time>,
     changed: Changed,
 }
 
@@ -110,11 +112,21 @@ impl LogState {
         self.decided.min(self.entries.len())
     }
 
-    /// The last accepted ballot, as its number and its voter.
-    #[cfg(feature = "sim")]
-    pub(super) fn accepted(&self) -> (u32, u64) {
-        let ballot = self.accepted.unwrap_or_default();
-        (ballot.n, ballot.pid)
+    /// The last accepted ballot.
+    pub(super) fn accepted(&self) -> Ballot {
+        self.accepted.unwrap_or_default()
+    }
+
+    /// Forgets all entries, and that any were accepted.
+    pub(super) fn discard(&mut self) {
+        self.put_from(0, Vec::new());
+        self.set_decided(0);
+        self.set_accepted(Ballot::default());
+    }
+
+    /// Call this after each change of the entries.
+    pub(super) fn note_arrivals(&mut self, now: Time) {
+        self.arrivals.resize(self.entries.len(), now);
     }
 
     /// The longest lease that an earlier instance may have granted.
@@ -241,6 +253,10 @@ impl LogState {
         if from == self.entries.len() && entries.is_empty() {
             return;
         }
+        // A new leader may send the same entries again.
+        let pairs = self.entries[from..].iter().zip(&entries);
+        let same = pairs.take_while(|(old, new)| old == new).count();
+        self.arrivals.truncate(from + same);
         self.entries.truncate(from);
         self.entries.extend(entries);
         let first = self.changed.from.map_or(from, |first| first.min(from));

@@ -246,8 +246,9 @@ impl Cluster {
                     self.consensus(number).handle_saved(ticket, now);
                 }
                 Output::Send(message) => self.send(number, message.to.0, message.bytes),
-                Output::Committed(LogEntry::Table(_)) => panic!("only cuts are proposed"),
-                Output::Committed(LogEntry::Cut(cut)) => self.node(number).committed.push(cut),
+                Output::Discarded => panic!("no disk is restored"),
+                Output::Committed(LogEntry::Table(_), _) => panic!("only cuts are proposed"),
+                Output::Committed(LogEntry::Cut(cut), _) => self.node(number).committed.push(cut),
             }
         }
         self.check();

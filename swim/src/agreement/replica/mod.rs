@@ -100,7 +100,7 @@ impl Replica {
         if let Some(performed) = voter.perform_consensus_output(learner, cx) {
             match performed {
                 Performed::Commit(view, cut) => self.on_committed(view, cut, cx),
-                Performed::Table(change) => self.on_table_committed(change, cx),
+                Performed::Table(change, arrived) => self.on_table_committed(change, arrived, cx),
                 Performed::Other => {}
             }
             return true;

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::Replica;
 use crate::agreement::{AgreedTable, Output, RoleContext, TableCopy};
+use crate::base::Time;
 use crate::history::{Revision, TableChange, Voter};
 
 #[derive(Debug)]
@@ -46,12 +47,17 @@ impl Replica {
         }
     }
 
-    pub(super) fn on_table_committed(&mut self, change: TableChange, cx: &mut RoleContext<'_>) {
+    pub(super) fn on_table_committed(
+        &mut self,
+        change: TableChange,
+        arrived: Time,
+        cx: &mut RoleContext<'_>,
+    ) {
         if change.revision > self.table().revision() {
             cx.emit(Output::Table(change.rows.clone()));
         }
         let is_proposer = self.coordinator.proposed_revision() == Some(change.revision)
             && change.revision.epoch == self.epoch();
-        self.voter.table.apply(change, is_proposer, cx.now);
+        self.voter.table.apply(change, is_proposer, arrived);
     }
 }

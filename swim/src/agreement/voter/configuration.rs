@@ -77,8 +77,8 @@ impl Voting {
 pub(crate) enum Performed {
     /// The cut that leads to this view is committed. The caller must apply it.
     Commit(View, Cut),
-    /// The same for a change of the agreed table.
-    Table(TableChange),
+    /// The same for a change of the agreed table, with the time at which it reached this voter.
+    Table(TableChange, Time),
     Other,
 }
 
@@ -261,7 +261,8 @@ impl LocalVoter {
             ConsensusOutput::Send(message) => {
                 self.send_message(message, configuration, learner, cx)
             }
-            ConsensusOutput::Committed(entry) => {
+            ConsensusOutput::Discarded => (voting.taken, voting.bytes, voting.cuts) = (0, 0, 0),
+            ConsensusOutput::Committed(entry, arrived) => {
                 voting.taken += 1;
                 voting.bytes += postcard::to_allocvec(&entry).map_or(0, |bytes| bytes.len());
                 return Some(match entry {
@@ -269,7 +270,7 @@ impl LocalVoter {
                         voting.cuts += 1;
                         Performed::Commit(voting.reached(), cut)
                     }
-                    LogEntry::Table(change) => Performed::Table(change),
+                    LogEntry::Table(change) => Performed::Table(change, arrived),
                 });
             }
         }

@@ -103,7 +103,8 @@ impl AgreedTable {
     }
 
     /// Takes a committed change. Any clock but the proposer's may be ahead of the times in it.
-    pub(crate) fn apply(&mut self, change: TableChange, is_proposer: bool, now: Time) {
+    /// Its reading is at least as old as its arrival, however long the commit has taken.
+    pub(crate) fn apply(&mut self, change: TableChange, is_proposer: bool, arrived: Time) {
         if change.revision <= self.revision {
             return;
         }
@@ -111,7 +112,7 @@ impl AgreedTable {
             return self.backlog.push(change);
         }
         if !is_proposer {
-            self.clock = (change.clock, now);
+            self.clock = (change.clock, arrived);
         }
         self.write(change.revision, change.rows);
     }

@@ -48,6 +48,14 @@ impl AgreementCheck {
         self.logs.forget_sole(name);
     }
 
+    /// The same while no member runs.
+    pub(in crate::sim) fn on_restore_of_all(&mut self) {
+        *self = Self {
+            logs: Logs::after_restore(),
+            ..Self::default()
+        };
+    }
+
     /// Checks a process after a step. `decides` returns whether another process is acting as
     /// coordinator now.
     pub(in crate::sim) fn on_step(

@@ -11,9 +11,16 @@ use crate::history::Lineage;
 use crate::members::Name;
 use crate::sim::process::Pid;
 
-/// The last seen state of the voters' logs, for each configuration.
 #[derive(Debug, Default)]
-pub(super) struct Logs(BTreeMap<(Lineage, u32), Log>);
+pub(super) struct Logs {
+    /// The last seen state of the voters' logs, for each configuration.
+    seen: BTreeMap<(Lineage, u32), Log>,
+    /// Whether all disks were restored from snapshots. A voter's log may then have entries that the
+    /// majority has lost, until it has accepted the log of a leader.
+    is_restored: bool,
+    /// The ballot that each voter had accepted in its snapshot.
+    restored: BTreeMap<Name, (u32, (u32, u64))>,
+}
 
 #[derive(Debug, Default)]
 struct Log {
@@ -22,10 +29,17 @@ struct Log {
 }
 
 impl Logs {
+    pub(super) fn after_restore() -> Logs {
+        Logs {
+            is_restored: true,
+            ..Logs::default()
+        }
+    }
+
     /// A process has switched to another history. As the sole voter of the earlier one it may
     /// return there, without the entries that it had not committed, and that nobody else has seen.
     pub(super) fn leave(&mut self, pid: Pid, lineage: Lineage) {
-        let logs = self.0.range_mut((lineage, 0)..=(lineage, u32::MAX));
+        let logs = self.seen.range_mut((lineage, 0)..=(lineage, u32::MAX));
         for (_, log) in logs {
             log.voters
                 .retain(|_, (of, log)| *of != pid || log.voters > 1);
@@ -34,7 +48,7 @@ impl Logs {
 
     /// Forgets the logs that only this voter has had.
     pub(super) fn forget_sole(&mut self, name: &Name) {
-        self.0.retain(|_, log| !log.voters.keys().eq([name]));
+        self.seen.retain(|_, log| !log.voters.keys().eq([name]));
     }
 
     /// Checks a voter's log after a step, and returns what is wrong with it, if anything.
@@ -44,7 +58,11 @@ impl Logs {
         lineage: Lineage,
         now: VoterLog,
     ) -> Option<String> {
-        let log = self.0.entry((lineage, now.configuration)).or_default();
+        let ballot = (now.configuration, now.accepted);
+        if self.is_restored && ballot <= *self.restored.entry(name.clone()).or_insert(ballot) {
+            return None;
+        }
+        let log = self.seen.entry((lineage, now.configuration)).or_default();
         let before = log.voters.get(name).copied();
         if before == Some((pid, now)) {
             return None;

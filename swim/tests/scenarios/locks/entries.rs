@@ -100,6 +100,56 @@ fn a_job_that_was_due_within_min_hold_is_skipped_however_late_it_asks() {
 }
 
 #[test]
+fn a_late_commit_does_not_set_the_clock_back() {
+    for seed in 0..4 {
+        let (mut cluster, pids) = formed(seed, 3);
+        assert_eq!(cron(&mut cluster, pids[1], ms(0)), RunDecision::Start);
+        let began = cluster.now();
+        // The others accept the end of this run, but only the next coordinator commits it.
+        cluster.hang_disk(pids[0], true);
+        cluster.run_for(ms(100));
+        cluster.crash_host(pids[0]);
+        cluster.run_for(MIN_HOLD + ms(200) - cluster.now().since(began));
+        assert_eq!(cron(&mut cluster, pids[2], ms(0)), RunDecision::Start);
+    }
+}
+
+#[test]
+fn a_voter_with_a_later_snapshot_takes_the_log_of_the_others() {
+    for (seed, later_runs, is_leader_lost) in (0..8).map(|n| (n, [1, 5][n as usize % 2], n % 4 > 1))
+    {
+        let (mut cluster, mut pids) = formed(seed, 3);
+        let mut images: Vec<_> = pids.iter().map(|pid| cluster.copy_disk(*pid)).collect();
+        for _ in 0..later_runs {
+            assert_eq!(cron(&mut cluster, pids[0], ms(0)), RunDecision::Start);
+            cluster.run_for(MIN_HOLD + secs(1));
+        }
+        images[2] = cluster.copy_disk(pids[2]);
+        pids.iter().for_each(|pid| cluster.crash_host(*pid));
+        for (pid, image) in pids.iter().zip(&images) {
+            cluster.restore_disk(&cluster.launched(*pid).clone(), image);
+        }
+        pids[..2]
+            .iter_mut()
+            .for_each(|pid| *pid = cluster.restart(*pid));
+        cluster.run_for(secs(10));
+        let leader = coordinator(&cluster).expect("two voters are a majority");
+        pids[2] = cluster.restart(pids[2]);
+        if !is_leader_lost {
+            cluster.run_for(secs(10));
+        }
+
+        // Each commit now needs the third voter. After a restart, its views come from its log.
+        cluster.crash_host(leader);
+        pids.retain(|pid| *pid != leader);
+        cluster.run_for(MIN_HOLD);
+        power_failure(&mut cluster, &mut pids, secs(1));
+        assert_eq!(cron(&mut cluster, pids[1], ms(0)), RunDecision::Start);
+        assert_eq!(cluster.node(pids[0]).mark(), cluster.node(pids[1]).mark());
+    }
+}
+
+#[test]
 fn a_slow_link_does_not_make_a_job_look_younger() {
     let (mut cluster, pids) = formed(1, 3);
     assert_eq!(cron(&mut cluster, pids[0], ms(0)), RunDecision::Start);
