@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use muster_swim::sim::{Cluster, Launch, Pid};
-use muster_swim::{ProtocolSettings, State};
+use muster_swim::{ProtocolSettings, State, WorkerUpdate};
 
 use crate::jobs::Jobs;
 use crate::support::*;
@@ -251,4 +251,40 @@ fn a_free_lock_ends_the_longer_wait_for_readmission() {
         "it is readmitted",
         Cluster::is_unanimous,
     );
+}
+
+#[test]
+fn after_a_restart_of_all_agents_each_worker_is_answered_with_the_election() {
+    for seed in seeds_for_cases(0..60, 6) {
+        let (mut cluster, mut pids) = agreed(seed, 6);
+        pids.rotate_left(seed as usize % 6);
+        for pid in &pids {
+            cluster.slow_disk(*pid, ms(seed % 5 * 10));
+            cluster.leave(*pid);
+            let pause = cluster.dice().number(0..100);
+            cluster.run_for(ms(pause as u64));
+        }
+        must(&mut cluster, secs(10), "they exit", |of| of.up().is_empty());
+        for pid in &mut pids {
+            *pid = cluster.restart(*pid);
+            cluster.run_for(ms(20));
+            let worker = crate::shards::worker(&format!("group-{}", pid.0), 1);
+            cluster
+                .join_group(*pid, worker, 1)
+                .expect("a valid request");
+        }
+        must(&mut cluster, secs(10), "one decides", |of| {
+            coordinator(of).is_some()
+        });
+        cluster.run_for(ms(250));
+        for pid in &pids {
+            let updates = cluster.take_worker_updates(*pid);
+            assert!(
+                updates
+                    .iter()
+                    .any(|of| matches!(of.3, WorkerUpdate::Held { .. })),
+                "{pid:?}: {updates:?}"
+            );
+        }
+    }
 }

@@ -378,9 +378,18 @@ impl Participation {
             Outcome::Failed(SeedError::Unanswered | SeedError::Refused)
                 if known.joined && known.listing.addresses.len() > 1 => {}
             Outcome::Failed(error) => {
+                // If all agents restart, the voters do not look for the other members, whose leases
+                // run out meanwhile.
+                let is_urgent = error == SeedError::Refused
+                    && cx.agreed.quorum(&cx.around()) != Quorum::Held
+                    && cx.agreed.roster().is_some()
+                    && !cx.agreed.votes();
                 known.last_error = Some(error);
                 if !known.joined && !is_trying {
-                    let pause = known.back_off(cx.config.reconnect_interval);
+                    let pause = is_urgent
+                        .then(|| known.retry_quickly(cx.config.outage_tolerance))
+                        .flatten()
+                        .unwrap_or_else(|| known.back_off(cx.config.reconnect_interval));
                     self.set_timer(timer, cx.now + cx.rng.around(pause));
                 }
             }

@@ -122,6 +122,8 @@ pub(super) struct Seed {
     /// The addresses that are tried next, unless the node has joined by then.
     pub(super) untried: Vec<SocketAddr>,
     pub(super) failures: u32,
+    /// How many of the failures were followed by a quick retry.
+    pub(super) quick_retries: u32,
     pub(super) last_error: Option<SeedError>,
 }
 
@@ -134,9 +136,21 @@ impl Seed {
     /// each time.
     pub(super) fn back_off(&mut self, longest: Duration) -> Duration {
         self.failures += 1;
-        (Duration::from_secs(1) * 2u32.pow((self.failures - 1).min(16))).min(longest)
+        let doublings = (self.failures - 1).saturating_sub(self.quick_retries);
+        (Duration::from_secs(1) * 2u32.pow(doublings.min(16))).min(longest)
+    }
+
+    /// The same for an agent that may be restarting, until the outage tolerance has passed.
+    pub(super) fn retry_quickly(&mut self, tolerance: Duration) -> Option<Duration> {
+        (self.failures < QUICK_RETRIES).then(|| {
+            self.failures += 1;
+            self.quick_retries = self.failures;
+            (tolerance / QUICK_RETRIES).clamp(Duration::from_millis(50), Duration::from_secs(1))
+        })
     }
 }
+
+const QUICK_RETRIES: u32 = 10;
 
 /// For how long the addresses of a DNS name count as the operator's choice.
 const FRESH: Duration = Duration::from_secs(10);

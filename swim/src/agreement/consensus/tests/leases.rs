@@ -399,9 +399,14 @@ fn a_new_leader_decides_only_after_its_inherited_cuts_are_saved() {
     });
     let next = promise(&cluster, up[0]);
     cluster.node(next).hangs = true;
-    cluster.until(ms(20_000), held);
     cluster.loses = Box::new(|_, _, _| false);
+    cluster.until(ms(20_000), held);
     cluster.run_for(LEASE / 2);
+    assert_eq!(
+        cluster.consensus(next).committed(),
+        1,
+        "a majority has accepted it"
+    );
     assert_eq!(cluster.leader(), None);
     assert!(held(&cluster));
 }
