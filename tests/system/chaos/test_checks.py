@@ -170,6 +170,11 @@ CASES = {
         (holds("h1", 1, 1, 5) + [SPLIT], holds("h2", 2, 2), holds("h2", 2, 4)),
     ],
     "history": [
+        *(
+            ([account(incident("lock-lost", 8, 9, "h2"))], [fault("stop", 0.2, "h2", began=4)], [wrong])
+            for wrong in (fault("stop", 0.2, "h3", began=4), fault("stop", 0.2, "h2", began=0))
+        ),
+        ([*DIED, settings("h1", 2), account(death()), problems(15)], [entry("retired", 14, "h2")], []),
         (DIED, [account(death())], [account()]),
         (DIED, [account(death())], [account(death(), death())]),
         (
@@ -250,6 +255,7 @@ CASES = {
     "one listed leader": [([], [listed(1, 80, service="leader")], [listed(1, 80, 81, service="leader")])],
     "no crash": [([], [], [entry("crash", 1, trace="")])],
     "same views": [
+        ([view(1, 2, "h2/1", "h3/1", host="h2")], [view(2, 2, "h2/1", gone=["h1/1"]), fault("stop", 2, "h1", began=1)], [view(2, 2, "h2/1")]),
         ([view(1, 3, "h1/1")], [view(2, 4, "h1/1")], [view(2, 4, up={"h1/1": 3})]),
         ([view(1, 3, "h1/1")], [view(2, 4, "h1/1", "h2/1", host="h2")], [view(2, 3, "h1/1", "h2/1", host="h2")]),
         ([view(1, 3, "h1/1", "h2/1")], [view(2, 3, "h1/1", joining=["h2"])], [view(2, 3, "h1/1", joining=["h3"])]),
@@ -341,6 +347,8 @@ CASES = {
         ),
     ],
     "unexplained skipped cron job": [
+        ([SKIPPED], [fault("kill", 1, "h1", is_mixed=True)], [fault("kill", 1, "h1")]),
+        ([SKIPPED], [fault("kill", 1, "h1", is_mixed=True)], [fault("kill", 1, "h2", is_mixed=True)]),
         ([SKIPPED], [ran(13, "h2", 13)], []),
         ([SKIPPED], [ran(12, "h2", 1)], [ran(10, "h2", 1)]),
         ([SKIPPED], [ran(12, "h2", 1)], [ran(12, "h2", 4)]),
@@ -375,6 +383,7 @@ CASES = {
         ([*TAGGED, entry("tags", 4, tags={})], [entry("wiped", 3)], [entry("wiped", 3, "h2")]),
     ],
     "unexplained vacant lock": [
+        ([*vacant(10, 20), fault("stop", 0.1, "h2")], [fault("stop", 0.2, "h1", began=14, is_mixed=True)], [fault("stop", 0.2, "h1", began=14)]),
         *((vacant(10, 15), [fault("power-off", 9, host)], [fault("power-off", 9, "h4")]) for host in HOSTS),
         (vacant(10, 15), [KILLED], [fault("join", 1, "h4")]),
         ([*vacant(10, 13), fault("outage", 9, "h4")], WAITED, []),

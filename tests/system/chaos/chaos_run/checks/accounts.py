@@ -40,8 +40,8 @@ class Period:
     account: Entry
     faults: list[Disturbance]
     operations: list[Disturbance]
-    # The disturbances of earlier periods that have changed the coordinator.
-    elections: list[Disturbance]
+    # The disturbances of earlier periods.
+    earlier: list[Disturbance]
     harms: list[Harm]
     history: list[Entry]
 
@@ -68,8 +68,8 @@ def periods(history: list[Entry]) -> Iterator[Period]:
         own = [one for one in every if one.last >= since and one.first <= t]
         faults, operations = [one for one in own if is_fault(one)], [one for one in own if not is_fault(one)]
         entries = [entry for entry in history if since <= entry["t"] <= t]
-        elections = [one for one in every if one.last < since and one.facts.get("coordinator") in one.hosts]
-        yield Period(account, faults, operations, elections, [one for one in found if since <= one.first <= t], entries)
+        earlier = [one for one in every if one.last < since]
+        yield Period(account, faults, operations, earlier, [one for one in found if since <= one.first <= t], entries)
 
 
 def invented(period: Period) -> Iterator[str]:
@@ -90,7 +90,12 @@ def invented(period: Period) -> Iterator[str]:
                 stops = [one for one in stops if one.kind == "stop" and one.hosts.intersection(incident["hosts"])]
             causes += [one for one in stops if one.first <= start <= one.horizon]
             if incident["type"] in VACANCIES:
-                causes += [one for one in period.elections if awaits_leases(incident, one)]
+                elections = [one for one in period.earlier if one.facts.get("coordinator") in one.hosts]
+                causes += [one for one in elections if awaits_leases(incident, one)]
+            else:
+                # Such a lease can outlast its period.
+                stops = [one for one in period.earlier if one.kind == "stop" and one.hosts.intersection(incident["hosts"])]
+                causes += [one for one in stops if start <= one.all_down + one.highest.longest_lock_lease]
         elif incident["type"] == "app-down" and "SIGKILL" in summary:
             moves = [one for one in period.operations if one.facts.get("lingers") and one.facts["holder"] in incident["hosts"]]
             causes += [one for one in moves if one.first <= start <= one.last]

@@ -21,11 +21,11 @@ def check_admissions(history: list[Entry]) -> Iterator[Violation]:
 def check_members(history: list[Entry]) -> Iterator[Violation]:
     """A list has one instance of each member, so one that is joining hides its predecessor.
 
-    An agent that is joining itself lists only the members whose records it has received.
+    An agent that is joining itself, or has left, gets no gossip. It lists only the members whose records it has received.
     """
     variants: dict[tuple[int, int], list[Entry]] = defaultdict(list)
     for seen in sorted(having("view", history), key=lambda entry: entry["t"]):
-        if seen["host"] in seen["joining"]:
+        if seen["host"] in {*seen["joining"], *map(host_of, seen["gone"])}:
             continue
         known = variants[seen["epoch"], seen["view"]]
         if any((one["up"], one["joining"]) == (seen["up"], seen["joining"]) for one in known):

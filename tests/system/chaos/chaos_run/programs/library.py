@@ -212,7 +212,8 @@ def compare_live_lists(client: muster.Client) -> None:
             pause(0.5)
             with contextlib.suppress(muster.MusterError):
                 known = [one for one in client.members() if one.verdict or one.state != "unreachable"]
-                present = {member.name for member in known if member.state not in ("dead", "left")}
+                # A live list keeps the agent's own member while that leaves.
+                present = {member.name for member in known if member.is_self or member.state not in ("dead", "left")}
                 ports = {str(one.port) for one in client.service("worker").endpoints}
                 wrong = set() if members.is_stale else present ^ {member.name for member in members.current}
                 wrong |= set() if service.is_stale else ports ^ {str(one.port) for one in service.current}

@@ -129,8 +129,9 @@ def downgrade(scene: Scene, victims: Victims) -> None:
 
 
 def able_to_downgrade(scene: Scene) -> Victims:
+    """Release 0.5 loses its quorum if a voter restarts while all disks are slow."""
     choose = scene.dice.choice([everyone, up_to(4)])
-    return choose(scene) if scene.cluster.deployment.earlier else []
+    return choose(scene) if scene.cluster.deployment.earlier and not scene.cluster.conditions.sync else []
 
 
 STEPS = {
