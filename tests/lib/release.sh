@@ -185,7 +185,7 @@ needs_bench() { need_call_peers; }
 
 step_bench() {
     export MUSTER_BUILT="$TARGET/debug"
-    tests/bench/run --smoke && tests/simulation/experiments/run --reduced --only e4 && run_tests "$EXPERIMENTS"
+    tests/bench/run --smoke && tests/simulation/experiments/run --reduced --only e4 && run_simulations bench "$EXPERIMENTS"
 }
 
 needs_peers() { needs_cluster && need_packages serf:serf && need_slow_links; }

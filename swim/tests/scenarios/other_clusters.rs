@@ -381,6 +381,9 @@ fn a_side_that_has_kept_its_quorum_never_follows_a_recovery() {
 fn tokens_rise_for_a_waiter_that_merges_and_for_all_after_its_admission() {
     for seed in seeds(0..20) {
         let (mut cluster, pids) = agreed(seed, 3);
+        // The higher epoch must not be committed before the waiter can ask.
+        pids.iter()
+            .for_each(|pid| cluster.slow_disk(*pid, ms(seed / 2 % 2 * 200)));
         let mut launch = Launch::numbered(10);
         let filler = "x".repeat((seed as usize % 2) * (limits::TAGS_BYTES - 5));
         launch.tags = launch.tags.with("f", &filler).expect("it fits");
