@@ -177,7 +177,9 @@ impl Replication {
             return self.foreign_request.on_request(theirs, stream, cx);
         }
         cx.send_keys_if_outdated(stream);
-        match cx.agreed.catch_up_frames(lineage, view) {
+        // A stream must not overtake the datagrams that announce a handover.
+        let omits_last = cx.transport().holds_datagrams();
+        match cx.agreed.catch_up_frames(lineage, view, omits_last) {
             Some(frames) => cx.streams().send_encoded(stream, frames),
             None => cx.streams().send(stream, &Frame::Refuse(Refusal::Instance)),
         }

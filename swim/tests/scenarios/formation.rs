@@ -396,7 +396,8 @@ fn a_permanent_leave_releases_the_voter_slot() {
 
 #[test]
 fn a_stopping_coordinator_notifies_its_clients_first_and_leaves_no_gap() {
-    for seed in seeds(0..20) {
+    // With seed 13, a member pulls the views just as the handover is committed.
+    for seed in seeds(0..20).into_iter().chain([13]) {
         let (mut cluster, pids) = agreed(seed, 5);
         let decides =
             |cluster: &Cluster, pid: &Pid| cluster.node(*pid).decides(cluster.clock(*pid));

@@ -58,18 +58,22 @@ const PUSHED_CUTS: usize = 4;
 
 impl Learner {
     /// The frames that bring a member at `view` of `lineage` up to date. Returns `None` if this
-    /// node has no history. `key` signs a roster.
+    /// node has no history. `omits_last` leaves out the last cut, and `key` signs a roster.
     pub(crate) fn catch_up_frames(
         &self,
         lineage: Option<Lineage>,
         view: View,
+        omits_last: bool,
         key: Option<&VoterKey>,
     ) -> Option<Vec<Wiped>> {
         let history = self.history.as_ref().filter(|_| !self.is_rolled_back)?;
         Some(match history.catch_up(lineage, view) {
             CatchUp::Nothing | CatchUp::Cuts(_) if lineage != Some(history.lineage()) => Vec::new(),
             CatchUp::Nothing => vec![cuts_frame(history.lineage(), view.next(), Vec::new())],
-            CatchUp::Cuts(cuts) => vec![cuts_frame(history.lineage(), view.next(), cuts)],
+            CatchUp::Cuts(mut cuts) => {
+                cuts.pop_if(|_| omits_last);
+                vec![cuts_frame(history.lineage(), view.next(), cuts)]
+            }
             CatchUp::Roster => {
                 let roster = history.roster();
                 let view = history.view();

@@ -72,12 +72,13 @@ impl Replica {
         &self,
         lineage: Option<Lineage>,
         view: View,
+        omits_last: bool,
     ) -> Option<Vec<Wiped>> {
         let key = self
             .voter
             .key()
             .filter(|_| self.voter.id() != VoterId::NEVER);
-        self.learner.catch_up_frames(lineage, view, key)
+        self.learner.catch_up_frames(lineage, view, omits_last, key)
     }
 
     /// The agreed state as this node currently knows it.

@@ -259,7 +259,9 @@ impl Cluster {
             let replica = &self.members[of].replica;
             (replica.lineage(), replica.view())
         };
-        let frames = self.members[other].replica.catch_up_frames(lineage, view);
+        let frames = self.members[other]
+            .replica
+            .catch_up_frames(lineage, view, false);
         let (mut reader, mut catch) = (FrameReader::default(), RosterParts::default());
         for frame in frames.into_iter().flatten() {
             reader.push(&frame);

@@ -118,8 +118,12 @@ impl Transport {
         self.timers.set(Timer::Release, until);
     }
 
+    pub(crate) fn holds_datagrams(&self) -> bool {
+        self.timers.is_set(&Timer::Release)
+    }
+
     pub(crate) fn has_datagram(&self) -> bool {
-        !self.datagrams.is_empty() && !self.timers.is_set(&Timer::Release)
+        !self.datagrams.is_empty() && !self.holds_datagrams()
     }
 
     pub(crate) fn next_datagram(&mut self) -> Option<Outgoing> {
