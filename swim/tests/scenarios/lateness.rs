@@ -100,9 +100,12 @@ fn a_member_whose_every_timer_is_two_seconds_late_accuses_nobody() {
             cluster.node(slow).stats().late > 0,
             "the member notices that it is late"
         );
-        assert!(
-            cluster.node(slow).health() > 0,
-            "its local health score is worse"
+        // Each answered probe lowers the score, and the next late timer raises it again.
+        must(
+            &mut cluster,
+            secs(5),
+            "its local health score is worse",
+            |of| of.node(slow).health() > 0,
         );
     }
 }

@@ -172,6 +172,24 @@ fn jobs_outlast_a_coordinator_that_fails_just_as_a_former_one_votes_again() {
 }
 
 #[test]
+fn a_sole_voter_waits_for_a_silent_successor_only_while_it_still_renews_leases() {
+    use muster_swim::Lifecycle;
+    for seed in seeds(0..10) {
+        let mut jobs = crate::jobs::Jobs::new(seed, 2, &Default::default());
+        let leader = jobs.coordinator();
+        let (other, cluster) = (jobs.others(leader)[0], &mut jobs.cluster);
+        cluster.pause(other);
+        cluster.leave(leader);
+        must(cluster, secs(10), "its leave message", |of| {
+            of.node(leader).lifecycle() != Lifecycle::Member
+        });
+        must(cluster, ms(200), "its exit", |of| {
+            !of.up().contains(&leader)
+        });
+    }
+}
+
+#[test]
 fn a_sole_voter_hands_over_while_shards_are_in_use() {
     for stop in [Cluster::leave, Cluster::retire] {
         let mut jobs = crate::jobs::Jobs::new(1, 2, &Default::default());

@@ -129,21 +129,23 @@ fn a_ledger_is_lost_after_a_power_failure_until_it_is_written_or_deleted() {
 
 #[test]
 fn the_ledger_of_a_free_lock_survives_many_rolling_restarts() {
-    let (mut cluster, mut pids) = formed(1, 3);
-    assert_eq!(turn(&mut cluster, pids[1], write("1")), EMPTY);
-    for at in 0..60 {
-        let pid = &mut pids[at % 3];
-        if at % 2 == 0 {
-            cluster.leave(*pid)
-        } else {
-            cluster.crash(*pid)
+    for count in [2, 3] {
+        let (mut cluster, mut pids) = formed(1, count);
+        assert_eq!(turn(&mut cluster, pids[1], write("1")), EMPTY);
+        for at in 0..60 {
+            let pid = &mut pids[at % count];
+            if at % 2 == 0 || count == 2 {
+                cluster.leave(*pid)
+            } else {
+                cluster.crash(*pid)
+            }
+            cluster.run_for(secs(6));
+            *pid = cluster.restart(*pid);
+            must(&mut cluster, secs(600), "it rejoins", Cluster::is_unanimous);
+            cluster.run_for(secs(3));
         }
-        cluster.run_for(secs(6));
-        *pid = cluster.restart(*pid);
-        must(&mut cluster, secs(600), "it rejoins", Cluster::is_unanimous);
-        cluster.run_for(secs(3));
+        assert_eq!(turn(&mut cluster, pids[count - 1], Read), Ok("1".into()));
     }
-    assert_eq!(turn(&mut cluster, pids[2], Read), Ok("1".into()));
 }
 
 #[test]
