@@ -174,11 +174,18 @@ fn jobs_outlast_a_coordinator_that_fails_just_as_a_former_one_votes_again() {
 #[test]
 fn a_sole_voter_waits_for_a_silent_successor_only_while_it_still_renews_leases() {
     use muster_swim::Lifecycle;
-    for seed in seeds(0..10) {
-        let mut jobs = crate::jobs::Jobs::new(seed, 2, &Default::default());
+    for seed in seeds_for_cases(0..10, 2) {
+        // On a slow link, the shorter timeout ends before the successor is suspected.
+        let mut settings = muster_swim::ProtocolSettings::default();
+        settings.config.leave_timeout = [secs(5), ms(600)][seed as usize % 2];
+        let mut jobs = crate::jobs::Jobs::new(seed, 2, &settings);
         let leader = jobs.coordinator();
+        jobs.cluster.delay(&[leader], ms(100), ms(100));
+        jobs.run(secs(10));
         let (other, cluster) = (jobs.others(leader)[0], &mut jobs.cluster);
         cluster.pause(other);
+        // Its last answers are still on their way.
+        cluster.run_for(ms(110));
         cluster.leave(leader);
         must(cluster, secs(10), "its leave message", |of| {
             of.node(leader).lifecycle() != Lifecycle::Member
