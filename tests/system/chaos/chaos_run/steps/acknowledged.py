@@ -38,13 +38,14 @@ def order(machine: Machine, method: str, path: str) -> None:
 
 @contextlib.contextmanager
 def job(machine: Machine, lock: str, *flags: str, lingers: bool = False) -> Iterator[Process]:
-    """Yields once it holds the lock or waits for it. If it lingers, only the end of its lease stops it."""
+    """Yields once it holds the lock, or waits for its holder. If it lingers, only the end of its lease stops it."""
     started, waiting = machine.host.folder / f"started-{next(SERIALS)}", look_up(machine, lock)["waiting"]
     script = ('trap "" TERM; ' if lingers else "") + 'touch "$0"; exec sleep infinity'
     wrapper = machine.host.start(lock, *machine.agent.command("lock", lock, *flags, "--", "sh", "-c", script, str(started)))
 
     def is_in_place() -> bool:
-        return started.exists() or bool(look_up(machine, lock)["waiting"] > waiting)
+        state = look_up(machine, lock)
+        return started.exists() or bool(state["token"] and state["waiting"] > waiting)
 
     try:
         eventually(is_in_place, f"the request for {lock} on {machine.name}", RECOVERY, 0.1)
