@@ -15,7 +15,7 @@ from statistics import median
 from outage_bench.systems import Muster
 from slow_link_bench.trials import Samples, run_all
 from testbed.network import Host
-from testbed.processes import Process
+from testbed.processes import Process, set_session_niceness
 from testbed.report import Failure, check, table
 from testbed.wait import eventually
 
@@ -27,12 +27,11 @@ TIMES = ["Median start", "Last start"]
 
 
 def prioritize(process: Process) -> None:
-    """All hosts share a few cores. The niceness of a thread counts only within its session, if sessions are grouped."""
+    """All hosts share a few cores."""
     for thread in Path(f"/proc/{process.pid}/task").iterdir():
         with contextlib.suppress(ProcessLookupError):
             os.setpriority(os.PRIO_PROCESS, int(thread.name), -20)
-    if (group := Path(f"/proc/{process.pid}/autogroup")).exists():
-        group.write_text("-20")
+    set_session_niceness(process, -20)
 
 
 def start_crontab(cluster: Muster, host: Host, jobs: int, gate: Path) -> Process:

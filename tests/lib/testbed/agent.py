@@ -13,7 +13,7 @@ from pathlib import Path
 
 from .http import Server
 from .network import Host
-from .processes import ENVIRONMENT, Child
+from .processes import ENVIRONMENT, Child, set_session_niceness
 from .report import Failure
 from .wait import eventually
 
@@ -58,6 +58,8 @@ class Agent(Child):
             command = ["nice", f"--adjustment={self.niceness}", *command]
         if self.host:
             self.process = self.host.start("agent", *command)
+            if self.niceness:
+                set_session_niceness(self.process, self.niceness)
         else:
             self.process = subprocess.Popen(command, env=ENVIRONMENT, stdout=subprocess.DEVNULL)
 

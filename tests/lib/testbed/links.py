@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Literal
 
 from .network import Host
-from .processes import output_of
+from .processes import output_of, set_session_niceness
 from .report import Failure
 from .wait import TIMEOUT, eventually
 
@@ -85,6 +85,7 @@ def relay(host: Host, *command: str | Path) -> Iterator[None]:
         )
     with process:
         try:
+            set_session_niceness(process, -10)
             yield
         finally:
             process.kill()

@@ -37,6 +37,12 @@ def terminate(process: Process, number: int = signal.SIGTERM) -> None:
     eventually(lambda: process.poll() is not None, f"the exit of {process.args!r}", 60, 0.005)
 
 
+def set_session_niceness(leader: Process, niceness: int) -> None:
+    """If the kernel groups sessions, the niceness of a process counts only within its own."""
+    with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+        Path(f"/proc/{leader.pid}/autogroup").write_text(str(niceness))
+
+
 def kill_group(process: Process) -> None:
     """Kills a process that `Host.start` started, and its children."""
     if process.poll() is None:
