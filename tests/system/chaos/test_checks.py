@@ -170,6 +170,7 @@ CASES = {
         (holds("h1", 1, 1, 5) + [SPLIT], holds("h2", 2, 2), holds("h2", 2, 4)),
     ],
     "history": [
+        ([account(incident("lock-vacant", 6, 10))], [fault("stop", 0.2, *HOSTS, began=3)], [fault("stop", 0.2, "h1", began=3)]),
         *(
             ([account(incident("lock-lost", 8, 9, "h2"))], [fault("stop", 0.2, "h2", began=4)], [wrong])
             for wrong in (fault("stop", 0.2, "h3", began=4), fault("stop", 0.2, "h2", began=0))

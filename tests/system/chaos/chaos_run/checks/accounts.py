@@ -118,7 +118,7 @@ def invented(period: Period) -> Iterator[str]:
 
 def awaits_leases(vacancy: Entry, election: Disturbance) -> bool:
     """docs/design.md, "Locks" and "Shards": a new coordinator waits for unknown leases, except for handed-over locks."""
-    is_unknown = vacancy["type"] == "shards-unowned" or is_fault(election)
+    is_unknown = vacancy["type"] == "shards-unowned" or is_fault(election) or election.breaks_quorum
     known = election.last + election.highest.lease + election.highest.longest_lock_lease
     return is_unknown and vacancy["end"] is not None and vacancy["end"] <= known + SLACK
 
