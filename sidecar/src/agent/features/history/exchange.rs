@@ -19,6 +19,9 @@ use crate::problems::{ProblemPage, Rank};
 /// How long a query waits for the voters.
 const FETCH: Duration = Duration::from_secs(1);
 
+/// It waits up to this many times while pages of records arrive. The newest records come last.
+const FETCH_ROUNDS: usize = 4;
+
 /// The pause between two reports to the voters, and after one that has failed.
 const REPORT: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(2));
 
@@ -108,6 +111,8 @@ pub(super) struct Exchange {
     next_report: Option<Instant>,
     last_lookup: Option<Instant>,
     clock_changes: u64,
+    /// The number of pages of records after which more were requested.
+    pages: u64,
 }
 
 #[derive(Default)]
@@ -259,6 +264,7 @@ impl Exchange {
                 .take_if(|name| *name == from && !header.has_more);
             voter.coverage = (!header.has_more).then_some(header.coverage);
             has_more = header.has_more && voter.queue[0].0 == Need::Records;
+            self.pages += u64::from(has_more);
         }
         if !has_more {
             let (_, waiters) = voter.queue.remove(0);
@@ -307,6 +313,19 @@ impl SenderClock {
 
 fn voters(handle: &Handle) -> Vec<Name> {
     handle.read(|node| node.agreement(handle.clock().now()).voters)
+}
+
+/// Waits for a round in which `progress` does not change, or for [`FETCH_ROUNDS`].
+async fn until_stalled<T: PartialEq>(round: Duration, mut progress: impl FnMut() -> T) {
+    let mut before = progress();
+    for _ in 0..FETCH_ROUNDS {
+        smol::Timer::after(round).await;
+        let after = progress();
+        if after == before {
+            return;
+        }
+        before = after;
+    }
 }
 
 fn to_json(message: &impl Serialize) -> String {
@@ -359,6 +378,7 @@ impl Handle {
     /// Waits a moment for the records of the voters, or for the coordinator's answer.
     pub(super) async fn exchange(&self, need: Need) -> Option<Answer> {
         let (waiter, answers) = bounded(1);
+        let wants_records = need == Need::Records;
         let start = move |handle: &Handle, now| {
             handle.check_running()?;
             let agreement = handle.read(|node| node.agreement(now));
@@ -382,7 +402,10 @@ impl Handle {
             answers.recv().await.ok()
         };
         let late = async {
-            smol::Timer::after(FETCH).await;
+            until_stalled(FETCH, || {
+                wants_records.then(|| self.feature::<Exchange>().pages)
+            })
+            .await;
             None
         };
         smol::future::or(answer, late).await
@@ -405,5 +428,21 @@ impl Handle {
                     .ask(name, Need::Records, None, handle);
             }
         }));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_query_waits_while_pages_arrive_but_not_forever() {
+        for (pages, expected) in [(0, 1), (2, 3), (100, FETCH_ROUNDS)] {
+            let mut rounds = 0..;
+            smol::block_on(until_stalled(Duration::ZERO, || {
+                rounds.next().min(Some(pages))
+            }));
+            assert_eq!(rounds.start - 1, expected);
+        }
     }
 }
