@@ -19,7 +19,7 @@ readonly SYSTEM_STEPS=(
     "servers:the agent with nginx, HAProxy, Prometheus, Redis and Helm, with full disks, and with generated requests"
     "registration:py-consul registers a service, and the checks of a caller on another host stay restricted"
     "cluster:clusters of up to thirty real agents in network namespaces"
-    "chaos:a minute and a half of random faults, judged by what the clients saw"
+    "chaos:three minutes of random faults, judged by what the clients saw"
     "sanitizer:C and C++ programs under AddressSanitizer, with pkg-config and CMake"
     "async:the conformance of the clients for asyncio, tokio and smol"
     "go:the Go module and its conformance, under the race detector"
@@ -123,12 +123,12 @@ needs_chaos() { need_root && need_chaos_tools; }
 
 # The first seed draws hosts with full tags. The second draws a non-voting member, and operations during the power cut.
 # The third restarts all three voters.
+# One cluster runs at a time. Two would saturate two cores, and their jobs would take seconds to start.
 step_chaos() {
     local status=0
     PYTHONPATH=$PWD/tests/lib env --chdir tests/system/chaos python3 -m unittest --quiet || return
-    MUSTER_EARLIER='' tests/chaos --once --seed 48 --conditions --steps reinstall-alone recover-twice mistaken-join &
+    MUSTER_EARLIER='' tests/chaos --once --seed 48 --conditions --steps reinstall-alone recover-twice mistaken-join || status=1
     MUSTER_EARLIER='' tests/chaos --once --seed 42 --conditions --steps power-off reload-timing drain short-outages || status=1
-    wait $! || status=1
     MUSTER_EARLIER='' tests/chaos --once --seed 1 --conditions disks --steps restart-together acknowledge-restart-all change-tags \
         register-services && return "$status"
 }
