@@ -326,6 +326,7 @@ CASES = {
         ([terminated(15)], [slow(1.1, "h2")], [slow(1, "h2")]),
         ([terminated(15, "h3")], [slow(1.4, "h1", "h2")], [slow(1.4, "h2")]),
         ([terminated(15)], [slow(0.9, *HOSTS, lease=1.2)], [slow(0.9, *HOSTS)]),
+        ([terminated(15)], [slow(0.6, *HOSTS, lease=1.2)], [slow(0.59, *HOSTS, lease=1.2)]),
     ],
     "unexplained terminated shard job": [
         ([terminated(11, job="shard")], [fault("drain", 3, "h2", has_standby=False)], [fault("leave", 3, "h3")]),

@@ -136,9 +136,10 @@ def slow_links(one: Disturbance) -> Iterator[Allowance]:
     hosts = EVERYWHERE if one.breaks_quorum else one.hosts
     if round_trip > 0.75 * tolerance:
         yield Allowance({Effect.VERDICT}, hosts, one.first, one.expiry)
-    if round_trip > min(tolerance, one.facts["lease"]) / 2:
+    is_too_slow_to_vote = round_trip >= one.facts["lease"] / 2
+    if round_trip > tolerance / 2 or is_too_slow_to_vote:
         yield Allowance({Effect.LOST_QUORUM}, hosts, one.first, one.expiry)
-    if round_trip > tolerance / 2 or (one.breaks_quorum and round_trip > one.facts["lease"] / 2):
+    if round_trip > tolerance / 2 or (one.breaks_quorum and is_too_slow_to_vote):
         yield Allowance({*TERMINATION, Effect.SKIPPED_CRON}, hosts, one.first, one.expiry)
 
 
