@@ -241,7 +241,7 @@ def best_peers(services: Results, failover: Results, slow_links: Results) -> str
         row("A dead host leaves DNS", dns("Endpoint of a switched-off host")),
         row("The lock of a killed process passes on", of_case("process killed", locks)),
         row("The lock of a dead host passes on", of_case("host off", locks)),
-        row("A host behind a round trip of 1.5 s is declared dead", of_case(step, detected)),
+        row("A dead host behind a round trip of 1.5 s is detected", of_case(step, detected)),
     ]
     return table(["Time until", "Muster", "Best peer"], rows)
 

@@ -77,8 +77,8 @@ if the lock was lost, moved or given up and the command exited with 0, 124 if th
 acquired in time, 125 if the request failed, 126 if the command cannot be run, 127 if it was not
 found. After Ctrl-C or a forwarded TERM, and as the main process of a systemd unit, `muster lock`
 instead dies by the signal that killed the command, unless it had stopped the command itself.
-With --min-hold, 124 means that another host has run the job. After 125, it is possible that no
-host has run it.";
+With --min-hold, 124 means that the job was skipped, because it has already started or the lock is
+held. After 125, it is possible that no host has run it.";
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
