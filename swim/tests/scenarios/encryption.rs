@@ -6,7 +6,7 @@ use muster_swim::{Key, Keyring, Plaintext, State, Stop};
 
 use crate::support::*;
 
-fn encrypted(launch: Launch) -> Launch {
+pub(crate) fn encrypted(launch: Launch) -> Launch {
     let ring = Keyring::new(1, vec![(Key::new([1; 32]), None)]).expect("a valid keyring");
     launch.keys(ring, Plaintext::Refuse)
 }

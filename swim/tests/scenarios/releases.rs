@@ -1,13 +1,13 @@
 //! The protocol versions of the members. `tests/compat/upgrade` mixes real releases.
 
-use muster_swim::Tags;
-use muster_swim::limits;
 use muster_swim::sim::{Cluster, Launch, Pid};
+use muster_swim::{Tags, limits};
 
+use crate::encryption::encrypted;
 use crate::jobs::Jobs;
 use crate::services::{GRACE, checked, serve};
 use crate::support::*;
-use crate::verdicts::{agree, agreed_with};
+use crate::verdicts::{agree, agreed_with, coordinator};
 
 #[test]
 fn every_value_of_the_protocol_setting_gives_a_full_member() {
@@ -238,4 +238,28 @@ fn a_single_member_of_the_previous_release_keeps_its_cluster_until_it_can_merge(
     );
     cluster.set_downgrade(pids[0], true);
     must(&mut cluster, secs(90), "it merges", Cluster::is_unanimous);
+}
+
+/// Such a member numbers its first profile before it gets its keys.
+#[test]
+fn restarted_members_with_keys_and_full_tags_confirm_a_downgrade() {
+    for seed in 0..8 {
+        let mut cluster = Cluster::new(seed, options());
+        cluster.set_previous_release(true);
+        let mut pids = agree(&mut cluster, 3, |at| {
+            let mut launch = encrypted(Launch::numbered(at));
+            launch.tags = Tags::new([("f", "x".repeat(limits::TAGS_BYTES - 1))]).unwrap();
+            launch
+        });
+        // The last member must meet the coordinator that it has stored.
+        while !pids.is_empty() {
+            let at = pids
+                .iter()
+                .position(|pid| Some(*pid) == coordinator(&cluster));
+            restart_as(&mut cluster, pids.remove(at.unwrap_or(0)), false);
+        }
+        let leader = coordinator(&cluster).unwrap();
+        must(&mut cluster, secs(5), "it rises", |of| has_version(of, 8));
+        downgrade(&mut cluster, leader);
+    }
 }
