@@ -124,11 +124,15 @@ fn command(program: &Path, variant: Variant) -> Command {
 /// Builds and runs a test program in each configuration, each time against a new agent.
 fn run_with_agent(source: &str, settings: &[&str]) {
     for variant in variants() {
-        let folder = TestDir::new();
-        let agent = Agent::start_with(&folder, "n1", settings);
-        let program = build(&sources().join(source), variant, folder.path());
-        stdout(command(&program, variant).arg(&agent.socket));
+        run_variant_with_agent(source, variant, settings);
     }
+}
+
+fn run_variant_with_agent(source: &str, variant: Variant, settings: &[&str]) {
+    let folder = TestDir::new();
+    let agent = Agent::start_with(&folder, "n1", settings);
+    let program = build(&sources().join(source), variant, folder.path());
+    stdout(command(&program, variant).arg(&agent.socket));
 }
 
 fn run_without_agent(source: &str) {
@@ -159,9 +163,10 @@ fn a_hundred_clients_and_eight_threads() {
     run_with_agent("clients.c", &[]);
 }
 
+/// Valgrind is too slow to keep up with the renewals, so AddressSanitizer checks this program.
 #[test]
 fn four_hundred_locks_fit_into_1024_descriptors() {
-    run_with_agent("many_locks.c", &[]);
+    run_variant_with_agent("many_locks.c", usual_variant(), &[]);
 }
 
 #[test]
