@@ -43,7 +43,7 @@ class Jobs:
 
 def load(lock: muster.Lock) -> Jobs:
     try:
-        return Jobs(**json.loads(muster.with_retries(lock.read_ledger) or "{}"))
+        return Jobs(**json.loads(muster.with_retries(lock.read_ledger, agent_restart=30) or "{}"))
     except muster.Refused as refused:
         if refused.problem != "lost":
             raise
@@ -52,7 +52,7 @@ def load(lock: muster.Lock) -> Jobs:
 
 
 def save(lock: muster.Lock, jobs: Jobs) -> None:
-    muster.with_retries(lambda: lock.write_ledger(json.dumps(asdict(jobs)), copies=3))
+    muster.with_retries(lambda: lock.write_ledger(json.dumps(asdict(jobs)), copies=3), agent_restart=30)
 
 
 def lead(client: muster.Client) -> None:
@@ -85,9 +85,10 @@ def reclaim(client: muster.Client, jobs: Jobs) -> None:
 
 def ask_master(client: muster.Client, **request: object) -> int | None:
     """Both requests are idempotent, so they are repeated until a master answers."""
+    body = json.dumps(request)
     while True:
         with contextlib.suppress(muster.NotDone, muster.OutcomeUnknown):
-            called = muster.with_retries(lambda: client.call("@lock.pool", "pool", json.dumps(request)))
+            called = muster.with_retries(lambda: client.call("@lock.pool", "pool", body), agent_restart=30)
             job: int | None = json.loads(called.answer)
             return job
         time.sleep(0.1)
