@@ -92,7 +92,7 @@ def outages(results: Results) -> str:
 
 
 def effects(results: Results) -> str:
-    figures = {"Unlisted": "Out of DNS", "CoordinatorDead": "Declared dead, if it is the coordinator's"}
+    figures = {"Unlisted": "Out of DNS", "CoordinatorDead": "Coordinator declared dead"}
     columns = [with_ranges(column(results, figure)) for figure in figures]
     return table(["System", *figures.values()], zip(SYSTEMS.values(), *columns))
 
