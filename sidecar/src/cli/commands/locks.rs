@@ -298,11 +298,33 @@ fn past_holder_line(past: &PastLock, failure: Option<&WorkFailure>, next: Option
         }
         other => failed.as_deref().unwrap_or(other),
     };
+    let origin = match &*past.reason {
+        "not-renewed" => "after the last renewal",
+        _ => "later",
+    };
     let free = next.and_then(|next| between(&past.until, next));
     let free = free.map_or(String::new(), |free| {
-        format!(". The next holder acquired it {free} later")
+        format!(". The next holder acquired it {free} {origin}")
     });
     let (since, until) = (&past.since, &past.until);
     let member = printable(&past.member);
     format!("  {since} to {until}: held on {member}, until {why}{free}.")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn gap_after_an_expired_lease_counts_from_the_last_renewal() {
+        for (reason, end) in [
+            ("freed", " s later."),
+            ("not-renewed", " s after the last renewal."),
+        ] {
+            let mut past = PastLock::default();
+            (past.reason, past.until) = (reason.into(), "2026-01-02T03:00:00.000Z".into());
+            let line = past_holder_line(&past, None, Some("2026-01-02T03:00:03.600Z"));
+            assert!(line.ends_with(end), "{line}");
+        }
+    }
 }
