@@ -1475,7 +1475,8 @@ paths:
       summary: Reload the settings file and the key file.
       description: >-
         Does the same as `SIGHUP`, and returns the outcome. The agent applies the services, `log_level`, `tags`,
-        `key_file`, `key_grace`, `plaintext`, `restart_grace` and `service_dir`.
+        `key_file`, `key_grace`, `plaintext`, `restart_grace`, `service_dir`, `outage_tolerance`,
+        `termination_grace`, `lease`, `stall_timeout` and `suspicion`.
       responses:
         200:
           description: The agent has applied the settings and keys.
