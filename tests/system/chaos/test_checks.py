@@ -4,6 +4,7 @@ import itertools
 import unittest
 
 from chaos_run import checks
+from chaos_run.checks.accounts import omitted, periods
 from chaos_run.checks.apps import untaken_jobs
 from chaos_run.checks.causes import excused_shares
 from chaos_run.checks.harms import Effect
@@ -454,3 +455,16 @@ class Checks(unittest.TestCase):
         self.assertIn("a takeover of job j", missing_progress(history, 0, {"h1": 80}, []))
         self.assertEqual(untaken_jobs([*history, entry("taken", 3, job="j", step=2)]), [])
         self.assertEqual(untaken_jobs([*history, fault("power-off", 1, *HOSTS)]), [])
+
+    def test_an_instance_that_left_needs_no_incident_for_the_death_of_its_successor(self):
+        left = event(11, type="member-left", subject="h2/1")
+        late = event(20, "h3", type="member-dead", subject="h2/1", cause="unknown")
+        account = entry("account", 30, since=0, incidents=[{"end": None, "dead": ["h2/2"], "hosts": ["h2"]}])
+        for events, missing in [
+            ([left, dead(15, "h2/2"), late], 0),
+            ([left, late], 1),
+            ([dead(15, "h2/2"), late], 1),
+            ([left, dead(15, "h2/2"), late | {"cause": "convicted"}], 1),
+        ]:
+            (period,) = periods([*events, account, END])
+            self.assertEqual(list(omitted(period)), missing * ["the death of h2/1 is told by []"])

@@ -147,9 +147,22 @@ def mistimed(incident: Entry, fault: Disturbance) -> Iterator[str]:
             yield f"the fault lasted {fault.last - fault.first:.1f} s, but this from {lasted}: {incident['summary']}"
 
 
+def is_successors_verdict(death: Entry, events: list[Entry]) -> bool:
+    """docs/design.md, "Agreed order": a member that has skipped views applies a name's last verdict to earlier instances."""
+    subject = death["subject"]
+    name, _, number = subject.partition("/")
+    dead = [one["subject"].partition("/") for one in events if one["type"] == "member-dead" and one["view"] <= death["view"]]
+    return (
+        death.get("cause") == "unknown"
+        and any(one["type"] == "member-left" and one["subject"] == subject for one in events)
+        and any(other == name and int(later) > int(number) for other, _, later in dead)
+    )
+
+
 def omitted(period: Period) -> Iterator[str]:
     """Every harm is there once."""
-    deaths = [one for one in having("event", period.history) if one["type"] == "member-dead"]
+    events = having("event", period.history)
+    deaths = [one for one in events if one["type"] == "member-dead" and not is_successors_verdict(one, events)]
     stopped = {one.get("stopped") for one in having("exited", period.history)}
     replaced = {one["subject"] for one in deaths if one.get("cause") == "replaced"}
     for subject in {one["subject"] for one in deaths} & {harm.detail for harm in period.harms}:
