@@ -27,7 +27,8 @@ pub(super) fn register(swarm: &mut Swarm, dice: &mut Dice) {
         swarm.cluster.open_catalog(pid, GRACE);
         for _ in 0..*dice.pick(&[0, 0, 1, 2, 2 * APPS]) {
             let (app, service) = (app(dice), *dice.pick(&["web", "db"]));
-            let registration = dice.pick(&[checked, detailed])(service, *dice.pick(&[0, 80, 80]));
+            let kinds = [checked, detailed];
+            let registration = dice.pick(&kinds)(service, *dice.pick(&[0, 80, 80]));
             // These fail if the app is attached, or if the member is leaving or of release 0.1.
             let _ = match dice.chance(0.8) {
                 true => swarm
