@@ -134,6 +134,10 @@ def lost_lock(**fields):
     return incident("lock-lost", 13, 20, "h2", names=["own-80"], **fields)
 
 
+def expired(t, host):
+    return entry("registered", t, host, app="registered:1", states={"registered:1:expired": "critical"})
+
+
 def problems(t, **open_now):
     return entry("problems", t, began=t, complete=True, problems=open_now)
 
@@ -171,6 +175,14 @@ CASES = {
         (holds("h1", 1, 1, 5) + [SPLIT], holds("h2", 2, 2), holds("h2", 2, 4)),
     ],
     "history": [
+        *(
+            (
+                [fault("kill", 1, "h2"), account(incident("app-health", 10, None, "h2", summary="TTL expired"))],
+                [expired(10, "h2")],
+                [wrong],
+            )
+            for wrong in (expired(10, "h3"), expired(20, "h2"))
+        ),
         ([account(incident("lock-vacant", 6, 10))], [fault("stop", 0.2, *HOSTS, began=3)], [fault("stop", 0.2, "h1", began=3)]),
         *(
             ([account(incident("lock-lost", 8, 9, "h2"))], [fault("stop", 0.2, "h2", began=4)], [wrong])

@@ -76,7 +76,7 @@ def invented(period: Period) -> Iterator[str]:
     """Every incident matches a fault."""
     for incident in period.incidents:
         start, end, summary = incident["start"], incident["end"], incident["summary"]
-        if not incident["failure"] or start < period.account["since"]:
+        if not incident["failure"] or start < period.account["since"] or is_expired_check(incident, period):
             continue
         causes = [one for one in period.faults if one.first - SLACK <= start <= one.steady]
         without_quorum = [one for one in period.faults + period.operations if one.breaks_quorum]
@@ -114,6 +114,17 @@ def invented(period: Period) -> Iterator[str]:
             jobs = [one for one in period.harms if one.effect is Effect.LOCK_JOB and one.host in incident["hosts"]]
             if any(start <= one.first <= end + SLACK for one in jobs):
                 yield f"a job was terminated, but: {summary}"
+
+
+def is_expired_check(incident: Entry, period: Period) -> bool:
+    """The step `register-services` lets a TTL check expire, and never renews it."""
+    expired = [one for one in having("registered", period.history) if f"{one['app']}:expired" in (one["states"] or {})]
+    return (
+        incident["type"] == "app-health"
+        and "TTL expired" in incident["summary"]
+        and {one["host"] for one in expired}.issuperset(incident["hosts"])
+        and any(abs(one["t"] - incident["start"]) <= SLACK for one in expired)
+    )
 
 
 def awaits_leases(vacancy: Entry, election: Disturbance) -> bool:
