@@ -190,6 +190,8 @@ CASES = {
         ),
         ([*DIED, settings("h1", 2), account(death()), problems(15)], [entry("retired", 14, "h2")], []),
         (DIED, [account(death())], [account()]),
+        ([*DIED, account(incident("restarted", 10, 19, "h2"))], [fault("power-off", 1, "h1", began=25)], []),
+        ([*DIED, fault("power-off", 1, "h1", began=25)], [account(incident("restarted", 10, 19, "h2"))], [account()]),
         (DIED, [account(death())], [account(death(), death())]),
         (
             [fault("outage", 9, "h2"), fault("stop", 1, "h2"), entry("exited", 11, "h2", stopped="h2/1"), account()],

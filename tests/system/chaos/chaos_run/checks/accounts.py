@@ -176,14 +176,16 @@ def omitted(period: Period) -> Iterator[str]:
     deaths = [one for one in events if one["type"] == "member-dead" and not is_successors_verdict(one, events)]
     stopped = {one.get("stopped") for one in having("exited", period.history)}
     replaced = {one["subject"] for one in deaths if one.get("cause") == "replaced"}
+    witness = period.account["host"]
+    lost_power = any(one.kind == "power-off" and witness in one.hosts for one in period.faults)
     for subject in {one["subject"] for one in deaths} & {harm.detail for harm in period.harms}:
         told = [one for one in period.incidents if subject in one["dead"]]
         kinds = {one.kind for one in period.faults + period.operations if host_of(subject) in one.hosts}
         if not told and (kinds & SILENT == {"stop"} or subject in stopped & replaced):
             # A graceful stop is no incident, even if the next instance has arrived before the voters agreed on the leave.
             continue
-        if not told and host_of(subject) == period.account["host"]:
-            # An agent that restarts knows of its own crash without the verdict.
+        if not told and (host_of(subject) == witness or lost_power):
+            # An agent that restarts records its own crash without the verdict. A witness that has lost its records repeats that.
             told = [one for one in period.incidents if one["type"] == "restarted" and one["hosts"] == [host_of(subject)]][:1]
         if len(told) != 1 or host_of(subject) not in told[0]["hosts"]:
             yield f"the death of {subject} is told by {[one['summary'] for one in told]}"
