@@ -186,7 +186,7 @@ def omitted(period: Period) -> Iterator[str]:
             continue
         if not told and (host_of(subject) == witness or lost_power):
             # An agent that restarts records its own crash without the verdict. A witness that has lost its records repeats that.
-            told = [one for one in period.incidents if one["type"] == "restarted" and one["hosts"] == [host_of(subject)]][:1]
+            told = [one for one in period.incidents if one["type"] == "restarted" and [*one["hosts"]] == [host_of(subject)]][:1]
         if len(told) != 1 or host_of(subject) not in told[0]["hosts"]:
             yield f"the death of {subject} is told by {[one['summary'] for one in told]}"
     for job in having("terminated", period.history):
