@@ -10,7 +10,7 @@ use crate::verdicts::agreed;
 
 pub(crate) mod checker;
 mod clones;
-mod entries;
+pub(crate) mod entries;
 mod ledgers;
 mod outages;
 pub(crate) mod programs;

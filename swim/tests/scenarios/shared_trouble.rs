@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use muster_swim::sim::{Cluster, Launch, Pid};
-use muster_swim::{ProtocolSettings, State, WorkerUpdate};
+use muster_swim::{ProtocolSettings, State, Tags, WorkerUpdate, limits};
 
 use crate::jobs::Jobs;
+use crate::locks::entries::power_failure;
 use crate::support::*;
 use crate::verdicts::{agree, agreed, agreed_with, coordinator};
 
@@ -228,6 +229,63 @@ fn a_dead_member_stays_listed_over_restarts_until_it_is_removed_or_forgotten() {
         pids = restart(&mut cluster, &pids);
         cluster.run_for(secs(10));
         assert!(pids.iter().all(|pid| cluster.state(*pid, dead).is_none()));
+    }
+}
+
+/// Stops, kills or switches off some agents, and starts them again.
+fn restart_some(cluster: &mut Cluster, pids: &mut Vec<Pid>) {
+    let count = *cluster.dice().pick(&[1, 1, 2, pids.len()]);
+    let some = cluster.dice().sample(pids, count);
+    pids.retain(|pid| !some.contains(pid));
+    let end = *cluster
+        .dice()
+        .pick(&[Cluster::leave, Cluster::crash, Cluster::crash_host]);
+    some.iter().for_each(|pid| end(cluster, *pid));
+    must(cluster, secs(10), "they exit", |cluster| {
+        some.iter().all(|pid| !cluster.up().contains(pid))
+    });
+    let pause = *cluster.dice().pick(&[ms(10), ms(300), secs(5)]);
+    cluster.run_for(pause);
+    pids.extend(some.iter().map(|pid| cluster.restart(*pid)));
+    must(cluster, secs(60), "all agree", Cluster::is_unanimous);
+    let pause = *cluster.dice().pick(&[ms(10), secs(1), secs(15)]);
+    cluster.run_for(pause);
+}
+
+/// Each host has stored its records and its view at a different time.
+#[test]
+fn after_a_power_failure_all_report_the_instance_that_died() {
+    // With the further seeds, a former voter has the record of an earlier instance.
+    for seed in seeds(1_000..1_100).into_iter().chain([44, 75]) {
+        // A long record arrives after the verdict.
+        let filler = "x".repeat(seed as usize % 2 * (limits::TAGS_BYTES - 1));
+        let (mut cluster, mut pids) = agreed_with(seed, 4 + seed as usize % 3, |at| {
+            let mut launch = Launch::numbered(at);
+            launch.tags = Tags::new([("f", &filler)]).expect("they fit");
+            launch
+        });
+        for _ in 0..6 {
+            restart_some(&mut cluster, &mut pids);
+        }
+        cluster.run_for(secs(15));
+        let lost = *cluster.dice().pick(&pids);
+        pids.retain(|pid| *pid != lost);
+        cluster.crash_host(lost);
+        let pause = *cluster.dice().pick(&[ms(0), ms(0), secs(10)]);
+        cluster.run_for(pause);
+        power_failure(&mut cluster, &mut pids, secs(1));
+        must(&mut cluster, secs(60), "all list it as dead", |cluster| {
+            all_see_state(cluster, &pids, &[lost], State::Dead)
+        });
+        let instance = cluster.node(lost).identity().instance;
+        for pid in &pids {
+            let reported = reported_removals(&cluster, *pid, lost);
+            let was_dead_before = !pause.is_zero() && reported.is_empty();
+            assert!(
+                was_dead_before || reported == [instance],
+                "{instance:?} died, but {pid:?} reported {reported:?}"
+            );
+        }
     }
 }
 

@@ -5,7 +5,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use muster_swim::sim::{Cluster, Keeping, Launch, Options, Pid};
-use muster_swim::{EventKind, State, Time};
+use muster_swim::{EventKind, Instance, State, Time};
 
 pub(crate) const fn ms(count: u64) -> Duration {
     Duration::from_millis(count)
@@ -136,6 +136,18 @@ pub(crate) fn all_see_state(
         .iter()
         .flat_map(|at| subjects.iter().map(move |of| (*at, *of)));
     pairs.all(|(at, of)| at == of || cluster.state(at, of) == Some(state))
+}
+
+/// The instances of a member whose removal a process has reported since its own admission. Before
+/// that, it catches up with earlier views.
+pub(crate) fn reported_removals(cluster: &Cluster, at: Pid, of: Pid) -> Vec<Instance> {
+    let events = cluster.events(at).iter();
+    events
+        .skip_while(|event| !(event.kind == EventKind::Up && event.member.is_self))
+        .filter(|event| matches!(event.kind, EventKind::Dead { .. } | EventKind::Left))
+        .filter(|event| event.member.name == cluster.launched(of).name)
+        .map(|event| event.member.instance)
+        .collect()
 }
 
 /// All events of a kind since `since`, each with the running process that emitted it.

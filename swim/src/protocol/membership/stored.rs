@@ -28,10 +28,13 @@ impl Membership {
         if self.admitted_as.is_none() || self.table.get(name.as_str()).is_some() {
             return;
         }
-        let Some(stored) = self.unmet.remove(name) else {
+        // A former voter may have the record of an earlier instance, which has had its own verdict.
+        // The present voters spread the right one.
+        let stored = self.unmet.remove(name);
+        let Some(stored) = stored.filter(|of| of.record.instance >= instance) else {
             return;
         };
-        if stored.record.instance != instance {
+        if stored.record.instance > instance {
             // The verdict's event will not be about this instance.
             self.merge(unreachable(stored), None, cx);
         } else if let Merge::New(_) = self.table.merge(unreachable(stored), cx.now) {

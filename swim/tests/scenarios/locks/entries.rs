@@ -62,7 +62,7 @@ fn entries(cluster: &mut Cluster, pid: Pid, name: Name) -> Vec<LockEntry> {
     answer(cluster, |of| of.take_lock_entries(pid, ticket)).expect("a list")
 }
 
-pub(super) fn power_failure(cluster: &mut Cluster, pids: &mut [Pid], lasts: Duration) {
+pub(crate) fn power_failure(cluster: &mut Cluster, pids: &mut [Pid], lasts: Duration) {
     pids.iter().for_each(|pid| cluster.crash_host(*pid));
     cluster.run_for(lasts);
     pids.iter_mut().for_each(|pid| *pid = cluster.restart(*pid));

@@ -24,7 +24,9 @@ impl Run {
             }
             1 => {
                 self.power_failure_but(at);
-                Lasting::HostDown(at)
+                self.settle();
+                self.check_reported_death(at);
+                return Some(Lasting::HostDown(at));
             }
             2 if self.voters().contains(&at) => {
                 self.hang_disk(at);
@@ -101,6 +103,19 @@ impl Run {
         all.iter()
             .filter(|at| **at != missing)
             .for_each(|at| self.start(*at));
+    }
+
+    /// After a power failure, no host reports an earlier instance of the one that stays off.
+    fn check_reported_death(&self, at: usize) {
+        let lost = self.hosts[at].pid;
+        let instance = self.cluster.node(lost).identity().instance;
+        for pid in self.cluster.up() {
+            let reported = reported_removals(&self.cluster, pid, lost);
+            assert!(
+                reported.is_empty() || reported == [instance],
+                "{instance:?} died, but {pid:?} reported {reported:?}"
+            );
+        }
     }
 
     pub(super) fn await_death(&mut self, at: usize, limit: std::time::Duration) {
