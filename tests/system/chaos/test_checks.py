@@ -4,7 +4,6 @@ import itertools
 import unittest
 
 from chaos_run import checks
-from chaos_run.checks.accounts import omitted, periods
 from chaos_run.checks.apps import untaken_jobs
 from chaos_run.checks.causes import excused_shares
 from chaos_run.checks.harms import Effect
@@ -190,8 +189,12 @@ CASES = {
         ),
         ([*DIED, settings("h1", 2), account(death()), problems(15)], [entry("retired", 14, "h2")], []),
         (DIED, [account(death())], [account()]),
-        ([*DIED, account(incident("restarted", 10, 19, "h2"))], [fault("power-off", 1, "h1", began=25)], []),
-        ([*DIED, fault("power-off", 1, "h1", began=25)], [account(incident("restarted", 10, 19, "h2"))], [account()]),
+        (
+            [*DIED, account(incident("restarted", 10, 19, "h2"))],
+            [entry("wiped", 25, "h1")],
+            [fault("power-off", 1, "h1", began=25)],
+        ),
+        ([*DIED, entry("wiped", 25, "h1")], [account(incident("restarted", 10, 19, "h2"))], [account()]),
         (DIED, [account(death())], [account(death(), death())]),
         (
             [fault("outage", 9, "h2"), fault("stop", 1, "h2"), entry("exited", 11, "h2", stopped="h2/1"), account()],
@@ -469,16 +472,3 @@ class Checks(unittest.TestCase):
         self.assertIn("a takeover of job j", missing_progress(history, 0, {"h1": 80}, []))
         self.assertEqual(untaken_jobs([*history, entry("taken", 3, job="j", step=2)]), [])
         self.assertEqual(untaken_jobs([*history, fault("power-off", 1, *HOSTS)]), [])
-
-    def test_an_instance_that_left_needs_no_incident_for_the_death_of_its_successor(self):
-        left = event(11, type="member-left", subject="h2/1")
-        late = event(20, "h3", type="member-dead", subject="h2/1", cause="unknown")
-        account = entry("account", 30, since=0, incidents=[{"end": None, "dead": ["h2/2"], "hosts": ["h2"]}])
-        for events, missing in [
-            ([left, dead(15, "h2/2"), late], 0),
-            ([left, late], 1),
-            ([dead(15, "h2/2"), late], 1),
-            ([left, dead(15, "h2/2"), late | {"cause": "convicted"}], 1),
-        ]:
-            (period,) = periods([*events, account, END])
-            self.assertEqual(list(omitted(period)), missing * ["the death of h2/1 is told by []"])

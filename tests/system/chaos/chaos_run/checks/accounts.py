@@ -158,33 +158,20 @@ def mistimed(incident: Entry, fault: Disturbance) -> Iterator[str]:
             yield f"the fault lasted {fault.last - fault.first:.1f} s, but this from {lasted}: {incident['summary']}"
 
 
-def is_successors_verdict(death: Entry, events: list[Entry]) -> bool:
-    """docs/design.md, "Agreed order": a member that has skipped views applies a name's last verdict to earlier instances."""
-    subject = death["subject"]
-    name, _, number = subject.partition("/")
-    dead = [one["subject"].partition("/") for one in events if one["type"] == "member-dead" and one["view"] <= death["view"]]
-    return (
-        death.get("cause") == "unknown"
-        and any(one["type"] == "member-left" and one["subject"] == subject for one in events)
-        and any(other == name and int(later) > int(number) for other, _, later in dead)
-    )
-
-
 def omitted(period: Period) -> Iterator[str]:
     """Every harm is there once."""
-    events = having("event", period.history)
-    deaths = [one for one in events if one["type"] == "member-dead" and not is_successors_verdict(one, events)]
+    deaths = [one for one in having("event", period.history) if one["type"] == "member-dead"]
     stopped = {one.get("stopped") for one in having("exited", period.history)}
     replaced = {one["subject"] for one in deaths if one.get("cause") == "replaced"}
     witness = period.account["host"]
-    lost_power = any(one.kind == "power-off" and witness in one.hosts for one in period.faults)
+    is_wiped = any(one["host"] == witness for one in having("wiped", period.history))
     for subject in {one["subject"] for one in deaths} & {harm.detail for harm in period.harms}:
         told = [one for one in period.incidents if subject in one["dead"]]
         kinds = {one.kind for one in period.faults + period.operations if host_of(subject) in one.hosts}
         if not told and (kinds & SILENT == {"stop"} or subject in stopped & replaced):
             # A graceful stop is no incident, even if the next instance has arrived before the voters agreed on the leave.
             continue
-        if not told and (host_of(subject) == witness or lost_power):
+        if not told and (host_of(subject) == witness or is_wiped):
             # An agent that restarts records its own crash without the verdict. A witness that has lost its records repeats that.
             told = [one for one in period.incidents if one["type"] == "restarted" and [*one["hosts"]] == [host_of(subject)]][:1]
         if len(told) != 1 or host_of(subject) not in told[0]["hosts"]:
