@@ -187,6 +187,20 @@ CASES = {
             ([account(incident("lock-lost", 8, 9, "h2"))], [fault("stop", 0.2, "h2", began=4)], [wrong])
             for wrong in (fault("stop", 0.2, "h3", began=4), fault("stop", 0.2, "h2", began=0))
         ),
+        (
+            [entry("steady", 7.5), account(incident("lock-lost", 8, 9, "h2"))],
+            [fault("stop", 0.2, "h2", began=6)],
+            [fault("stop", 0.2, "h3", began=6)],
+        ),
+        *(
+            (
+                [fault("loss", 5, "h1", percent=30)],
+                [account(incident("degraded", 11, 21, "h2", accusers=["h1"]))],
+                [account(incident(kind, 11, 21, "h2", accusers=accusers))],
+            )
+            for kind, accusers in [("degraded", ["h1", "h3"]), ("degraded", []), ("dead", ["h1"])]
+        ),
+        ([*DIED, account(death(summary="(host cut off)"))], [settings("h2", 2, t=9.5)], [settings("h2", 2, t=8)]),
         ([*DIED, settings("h1", 2), account(death()), problems(15)], [entry("retired", 14, "h2")], []),
         (DIED, [account(death())], [account()]),
         (

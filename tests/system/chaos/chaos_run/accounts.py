@@ -40,6 +40,7 @@ def record_incidents(machine: Machine, since: float) -> None:
 
     def digest(incident: dict[str, Any]) -> dict[str, Any]:
         records = incident["records"]
+        reports = [report for one in records if one.get("evidence") for report in one["evidence"]["testimonies"]]
         return {
             **{key: incident.get(key) for key in ("id", "type", "summary", "cause", "failure")},
             "hosts": [host_of(member) for member in incident["members"]],
@@ -48,6 +49,7 @@ def record_incidents(machine: Machine, since: float) -> None:
             "end": moment(incident["end"]),
             "names": sorted({one[key] for one in records for key in ("lock", "group", "service") if key in one}),
             "dead": [f"{host_of(one['member'])}/{one['instance']}" for one in records if one["type"] == "member-dead"],
+            "accusers": sorted({host_of(one["by"]) for one in reports if one["finding"] == "unreached"}),
         }
 
     first = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(since + offset))

@@ -29,6 +29,9 @@ OUTLASTING = {"shards-unowned", "shards-failing"}
 # How far the times of an incident may be from those of its fault, in seconds.
 SLACK = 2
 
+# How soon after its start an agent has links to its buddies. A link that fails is tried again after a second.
+LINKED_WITHIN = 1
+
 # How soon the list of problems must have a harm.
 LISTED_WITHIN = 3
 
@@ -93,9 +96,10 @@ def invented(period: Period) -> Iterator[str]:
                 elections = [one for one in period.earlier if one.facts.get("coordinator") in one.hosts]
                 causes += [one for one in elections if awaits_leases(incident, one)]
             else:
-                # Such a lease can outlast its period.
-                stops = [one for one in period.earlier if one.kind == "stop" and one.hosts.intersection(incident["hosts"])]
-                causes += [one for one in stops if start <= one.all_down + one.highest.longest_lock_lease]
+                # Such a lease can end when the cluster is steady again.
+                stops = [one for one in period.earlier + period.faults + period.operations if one.kind == "stop"]
+                stops = [one for one in stops if one.hosts.intersection(incident["hosts"])]
+                causes += [one for one in stops if one.first <= start <= one.all_down + one.highest.longest_lock_lease]
         elif incident["type"] == "app-down" and "SIGKILL" in summary:
             moves = [one for one in period.operations if one.facts.get("lingers") and one.facts["holder"] in incident["hosts"]]
             causes += [one for one in moves if one.first <= start <= one.last]
@@ -138,10 +142,21 @@ def causes_of_absence(incident: Entry, host: str, period: Period) -> list[Distur
     """An incident combines the members that fail within a few seconds, and has a start for each."""
     start, summary = incident.get("starts", {}).get(host, incident["start"]), incident["summary"]
     kinds = next((kinds for phrase, kinds in PHRASES.items() if phrase in summary), None)
-    causes = [one for one in period.faults if one.first - SLACK <= start <= one.steady and host in one.affected()]
+    current = [one for one in period.faults if one.first - SLACK <= start <= one.steady]
+    causes = [one for one in current if host in one.affected()]
+    if incident["type"] == "degraded" and (accusers := incident.get("accusers")):
+        # docs/events.md, "Degraded members": the fault may be at the other end of the path.
+        causes += [one for one in current if one.affected(NETWORK).issuperset(accusers)]
     # docs/design.md, "Watching": an address that accepts connections and does not answer is stalled.
     reused = [one for one in causes if "(agent stalled)" in summary and one.facts.get("is_reused")]
-    return [one for one in causes if not kinds or one.affected(kinds) or one in reused]
+    unlinked = [one for one in causes if "(host cut off)" in summary and kills_before_links(one, host, period)]
+    return [one for one in causes if not kinds or one.affected(kinds) or one in reused + unlinked]
+
+
+def kills_before_links(fault: Disturbance, host: str, period: Period) -> bool:
+    """docs/design.md, "Guarantees": unless a link has closed, a refusal may come from a firewall."""
+    starts = [one["t"] for one in having("settings", period.history) if one["host"] == host]
+    return fault.kind == "kill" and any(0 <= fault.first - t < LINKED_WITHIN for t in starts)
 
 
 def is_for_good(incident: Entry, period: Period) -> bool:
