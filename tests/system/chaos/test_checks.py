@@ -221,6 +221,11 @@ CASES = {
         (DIED, [account(death())], [account(death(), incident("outage", 11, 12, "h3"))]),
         (DIED, [account(death())], [account(death(), incident("quorum-lost", 11, 12, "h1"))]),
         ([*DIED, account(death())], [problems(15, dead=["h2"])], [problems(15)]),
+        (
+            [*DIED, account(death()), problems(21) | {"began": 18.9}],
+            [event(20, type="member-reachable", subject="h2/2", view=3)],
+            [event(22, type="member-reachable", subject="h2/2", view=3)],
+        ),
         ([*DIED, account(death())], [problems(15, dead=["h2"])], [problems(15, dead=["h2"], **{"service-mixed/leader": []})]),
         ([*DIED, terminated(13)], [account(death(), lost_lock(cause="x"))], [account(death())]),
         ([*DIED, terminated(13)], [account(death(), lost_lock(cause="x"))], [account(death(), lost_lock())]),

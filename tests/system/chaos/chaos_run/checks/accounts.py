@@ -223,11 +223,12 @@ def unlisted(period: Period) -> Iterator[str]:
         down = {one for fault in period.faults if fault.first <= began <= fault.last for one in fault.hosts}
         # The operator's removal ends the problem.
         down -= {one["host"] for one in having("retired", period.history) if one["t"] <= answer["t"]}
-        seen = [one for one in events if one["host"] == host and one["t"] <= began]
+        seen = [one for one in events if one["host"] == host and one["t"] <= answer["t"]]
         # A new instance is reachable before it is admitted.
         changes = [one for one in seen if one["type"] in ("member-dead", "member-reachable", "member-up")]
-        deaths = {host_of(one["subject"]): one["type"] for one in changes}
-        for dead in down.intersection(name for name, last in deaths.items() if last == "member-dead"):
+        last = {host_of(one["subject"]): one for one in changes}
+        # It must have been dead from the request until the answer.
+        for dead in down.intersection(name for name, one in last.items() if one["type"] == "member-dead" and one["t"] <= began):
             if not any(dead in hosts for hosts in problems.values()):
                 yield f"{dead} is dead, but {host} lists {list(problems)}"
         for harm in period.harms:
