@@ -6,6 +6,7 @@ use muster_swim::sim::{Cluster, Launch, Pid};
 use muster_swim::{Lifecycle, LockUpdate, ProtocolSettings, Time, limits};
 
 use crate::jobs::lock_of;
+use crate::locks::entries::power_failure;
 use crate::support::*;
 use crate::verdicts::{agree, agreed, coordinator};
 
@@ -98,6 +99,26 @@ fn a_value_falls_while_a_host_is_down_and_the_bound_follows_the_last_long_lease(
     assert!(recovery_wait(&cluster, pids[1]) > secs(31));
     cluster.run_for(secs(40));
     assert_eq!(recovery_wait(&cluster, pids[1]), usual);
+}
+
+/// The stored roster is the one with which the present voters began.
+#[test]
+fn after_a_restart_the_voters_wait_only_for_the_present_bound() {
+    for lowered_for in [secs(1), secs(40)] {
+        let (mut cluster, mut pids) = agreed(1, 2);
+        set_tolerance(&mut cluster, &pids, 31);
+        pids.push(cluster.launch(Launch::numbered(2).seed(cluster.launched(pids[0]).addr)));
+        cluster.run_for(secs(10));
+        let until = acquire(&mut cluster, pids[0]);
+        set_tolerance(&mut cluster, &pids, 2);
+        cluster.run_for(lowered_for);
+        let failed = cluster.now();
+        power_failure(&mut cluster, &mut pids, secs(1));
+        acquire(&mut cluster, pids[1]);
+        assert!(cluster.now() > until);
+        let waited = cluster.now() - failed;
+        assert!(until > failed || waited < secs(12), "{waited:?}");
+    }
 }
 
 #[test]

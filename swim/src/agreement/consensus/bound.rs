@@ -7,6 +7,7 @@
 use std::time::Duration;
 
 use super::message::Facts;
+use super::storage::LogState;
 use super::{Consensus, ConsensusSettings, LeaseLength, Survey};
 use crate::base::Time;
 
@@ -17,6 +18,15 @@ impl ConsensusSettings {
             (1, 1) => self.locks.longest_nearby().max(self.locks.longest_alone()),
             _ => self.locks.longest().max(self.agreed_bound),
         }
+    }
+
+    /// The bound of a voter that starts with this log. A restarted voter has the roster with which
+    /// its configuration began, and the log may have lowered the agreed bound since.
+    pub(super) fn initial_bound(mut self, facts: Facts, log: &LogState) -> Duration {
+        if log.has_bound_of_configuration() {
+            self.agreed_bound = Duration::ZERO;
+        }
+        self.bound(facts).max(log.lock_bound())
     }
 }
 

@@ -191,7 +191,7 @@ impl Consensus {
         } else {
             Duration::ZERO
         };
-        let bound = settings.bound(facts).max(log.lock().lock_bound());
+        let bound = settings.initial_bound(facts, &log.lock());
         let lock_leases = LockLeases::new(settings.locks, bound, now);
         let lengths = (settings.lease, silence);
         let leases = Leases::new(lengths, voters.voters.len(), lock_leases, now);

@@ -153,6 +153,12 @@ impl LogState {
         self.lock_bound.max(longest_under(self.lease))
     }
 
+    /// Whether the stored bound already covers the agreed one. It is saved no later than the first
+    /// entry. Without entries, it may be left from the previous configuration.
+    pub(super) fn has_bound_of_configuration(&self) -> bool {
+        !self.entries.is_empty() && !self.lock_bound.is_zero()
+    }
+
     pub(super) fn set_lock_bound(&mut self, bound: Duration) {
         let before = self.lock_bound();
         self.lock_bound = bound;
