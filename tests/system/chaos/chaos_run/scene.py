@@ -17,7 +17,7 @@ from .checks.disturbances import Kind
 from .checks.events import instances_gone
 from .cluster import Cluster, names
 from .history import Reader, Recorder
-from .machine import LOCKS, Machine
+from .machine import LOCKS, RESOURCES, Machine
 
 Victims = list[Machine]
 
@@ -156,4 +156,4 @@ class Scene:
                 if not Path(f"/proc/{self.daemons.get((machine.port, job))}").exists():
                     return f"the job under the {job} of {machine.name} is not running"
         written = {write["resource"] for write in self.history.since(time.monotonic() - 1, "write")}
-        return next((f"the {lock} is vacant" for lock in LOCKS if lock not in written), None)
+        return next((f"the {resource} is vacant" for resource in RESOURCES if resource not in written), None)
