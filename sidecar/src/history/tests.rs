@@ -530,6 +530,21 @@ fn a_quorum_is_lost_only_if_the_coordinator_has_lost_it_too() {
     assert_eq!(types(&shared), ["quorum-lost"]);
     let election = record(10_009, "coordinator-changed", "n2", json!({"epoch": 2}));
     assert!(types(&[election]).contains(&"quorum-lost".to_owned()));
+
+    let is_shared = |suspected_at, more: &[Record]| {
+        let failover = [
+            of_member(suspected_at, "member-suspect", "n1", 1),
+            record(10_500, "coordinator-changed", "n2", json!({"epoch": 2})),
+        ];
+        types(&[&failover, more].concat()).contains(&"quorum-lost".to_owned())
+    };
+    assert!(!is_shared(10_300, &[]), "the coordinator failed afterwards");
+    assert!(is_shared(10_005, &[]));
+    let also_paused = [
+        of_member(10_001, "quorum-lost", "n2", 1),
+        of_member(10_008, "quorum-regained", "n2", 1),
+    ];
+    assert!(is_shared(10_300, &also_paused));
 }
 
 #[test]

@@ -236,18 +236,31 @@ fn has_kept_quorum(loss: &Loss<'_>, losses: &[Loss<'_>], records: &[Timed]) -> b
     let (start, Some(end)) = (loss.start, loss.regained) else {
         return false;
     };
-    let earlier = &records[..records.partition_point(|of| of.at <= end.at + RETURN)];
-    let change = earlier
-        .iter()
-        .rfind(|of| of.kind == Kind::CoordinatorChanged);
-    change.is_some_and(|change| {
-        let is_shared = |other: &Loss<'_>| {
-            other.start.member == change.member
-                && other.start.at <= end.at + PAUSE
-                && other.end.is_none_or(|at| at + RETURN >= start.at)
-        };
-        change.at + RETURN <= start.at && !losses.iter().any(is_shared)
-    })
+    let last_change = |time: Millis| {
+        let earlier = &records[..records.partition_point(|of| of.at <= time)];
+        earlier
+            .iter()
+            .rfind(|of| of.kind == Kind::CoordinatorChanged)
+    };
+    let overlapping = losses.iter().filter(|other| {
+        other.start.at <= end.at + PAUSE && other.end.is_none_or(|at| at + RETURN >= start.at)
+    });
+    let affected: BTreeSet<&str> = overlapping.map(|other| &*other.start.member).collect();
+    // An election just after the loss shows that it was shared, unless a later failure explains it.
+    let has_failed_later = |change: &&Timed| {
+        let since = &records[records.partition_point(|of| of.at < start.began())..];
+        let mut hints = since
+            .iter()
+            .take_while(|of| of.at <= end.at + RETURN)
+            .filter(|of| matches!(of.kind, Kind::MemberSuspect | Kind::MemberUnreachable));
+        let first = hints.find(|of| of.member == change.member);
+        affected.len() == 1 && first.is_some_and(|of| of.at > end.at)
+    };
+    let change = last_change(end.at)
+        .filter(has_failed_later)
+        .or_else(|| last_change(end.at + RETURN));
+    change
+        .is_some_and(|change| change.at + RETURN <= start.at && !affected.contains(&*change.member))
 }
 
 /// The incident in which others have suspected the member during its loss.
