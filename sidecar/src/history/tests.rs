@@ -430,6 +430,25 @@ fn a_lock_is_lost_in_the_silence_of_its_member_and_not_in_an_earlier_outage() {
 }
 
 #[test]
+fn a_lock_is_lost_with_the_coordinator_only_if_that_has_failed_before() {
+    let is_effect = |failed_at| {
+        let store = store_of([
+            record(0, "coordinator-changed", "n1", json!({"epoch": 1})),
+            of_lock(20_000, "lock-lost", "n2", 1),
+            of_member(failed_at, "member-suspect", "n1", 1),
+            record(24_000, "coordinator-changed", "n3", json!({"epoch": 2})),
+            death(24_100, "n1"),
+        ]);
+        let found = incidents(&store, Query::default());
+        let of_type = |name| found.iter().find(|of| of.what == name).unwrap();
+        of_type("lock-lost").cause.as_ref() == Some(&of_type("dead").id)
+    };
+    assert!(is_effect(15_000));
+    assert!(is_effect(20_500), "this agent can learn of it late");
+    assert!(!is_effect(23_000));
+}
+
+#[test]
 fn a_quorum_that_paused_agents_have_lost_begins_with_their_pause() {
     let paused = json!({"instance": 1, "since": format_time(BASE + 1000)});
     let store = store_of([

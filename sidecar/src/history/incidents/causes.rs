@@ -34,10 +34,13 @@ struct Index<'a>(BTreeMap<Subject<'a>, Vec<(Millis, Millis, usize)>>);
 pub(super) fn link(all: &mut [Draft<'_>]) {
     let index = Index::of(all);
     // A lock can be lost with the coordinator, whose change has a cause in turn.
-    let changes: Vec<(Millis, Option<usize>)> = all
+    let changes: Vec<(Millis, usize, Millis)> = all
         .iter()
         .filter(|draft| draft.what == Type::Coordinator)
-        .map(|draft| (draft.first().at, index.cause_of(draft)))
+        .filter_map(|draft| {
+            let cause = index.cause_of(draft)?;
+            Some((draft.first().at, cause, all[cause].first().began()))
+        })
         .collect();
     for (at, draft) in all.iter_mut().enumerate() {
         let is_loss = matches!(
@@ -51,12 +54,14 @@ pub(super) fn link(all: &mut [Draft<'_>]) {
             Some(Cause::NotRead | Cause::Closed | Cause::ReleaseTimeout)
         );
         let of_election = || {
+            let lost = draft.first().at;
             changes
                 .iter()
-                .find(|(time, _)| {
-                    is_loss && !is_own_fault && time.abs_diff(draft.first().at) <= EXPIRY
-                })?
-                .1
+                .filter(|_| is_loss && !is_own_fault)
+                .find(|(elected, _, failed)| {
+                    elected.abs_diff(lost) <= EXPIRY && *failed <= lost + HEAD_START
+                })
+                .map(|(_, cause, _)| *cause)
         };
         draft.cause = draft
             .cause
