@@ -72,6 +72,43 @@ fn a_kibibyte_of_tags_reaches_all() {
     }
 }
 
+/// The agent's list of the members waits that long for a record.
+#[test]
+fn a_pull_from_a_departed_host_delays_a_record_by_under_three_seconds() {
+    for seed in seeds(240..340) {
+        let launch = |at| match at {
+            1 => non_voting(at),
+            _ => Launch::numbered(at),
+        };
+        let (mut cluster, pids) = settled_with(seed, options(), 5, launch);
+        let run_for_between = |cluster: &mut Cluster, times| {
+            let time = cluster.dice().duration(&times);
+            cluster.run_for(time);
+        };
+        // The paused member later reads datagrams of the two that leave.
+        cluster.pause(pids[1]);
+        cluster.set_frozen(&pids[..1], true);
+        cluster.run_for(ms(100));
+        run_for_between(&mut cluster, ms(100)..secs(1));
+        cluster.retire(pids[2]);
+        cluster.retire(pids[3]);
+        run_for_between(&mut cluster, secs(3)..secs(7));
+        cluster.set_silent(&pids[2..4], true);
+        let newcomer = cluster.launch(Launch::numbered(5).seed(Launch::numbered(4).addr));
+        cluster
+            .set_tag(newcomer, "big", &"x".repeat(920))
+            .expect("within the limits");
+        run_for_between(&mut cluster, ms(0)..secs(1));
+        cluster.resume(pids[1]);
+        cluster.set_frozen(&pids[..1], false);
+        let is_late = |cluster: &Cluster| {
+            let since = cluster.node(pids[1]).lacks_records_since();
+            since.is_some_and(|since| cluster.clock(pids[1]).since(since) >= secs(3))
+        };
+        assert_eq!(cluster.run_until(secs(6), is_late), None, "seed {seed}");
+    }
+}
+
 #[test]
 fn all_publish_a_kibibyte_of_tags_at_once() {
     for seed in seeds(0..3) {

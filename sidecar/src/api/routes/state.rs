@@ -21,8 +21,9 @@ use crate::clock::Clock;
 use crate::problems::{SLOW_DISK_ADVICE, describe_slow_disk};
 use crate::shapes::{self, Cursor, STATES};
 
-/// Until how long after a new view a list of the members waits for their records.
-const RECORDS: Duration = Duration::from_millis(1_500);
+/// Until how long after a new view a list of the members waits for their records. A pull from a
+/// host that is gone delays the next one by half a period, which is 2.2 s by default.
+const RECORDS: Duration = Duration::from_secs(3);
 
 /// How long an event stream waits for the coordinator's list of locks or shards.
 const WATCH_START: std::time::Duration = std::time::Duration::from_millis(800);
