@@ -46,7 +46,8 @@ pub(crate) struct Bounds {
     pub(super) body_timeout: Duration,
     /// How long a stream may be idle before a keep-alive is sent.
     pub(super) keep_alive: Duration,
-    /// How long responses in progress may take to finish when the server stops.
+    /// How long responses in progress may take to finish when the server stops. Some never do, and
+    /// a restart must fit into the outage tolerance together with this time.
     pub(super) stop_timeout: Duration,
 }
 
@@ -87,8 +88,7 @@ impl Default for Bounds {
             head_timeout: Duration::from_secs(30),
             body_timeout: Duration::from_secs(10),
             keep_alive: Duration::from_secs(15),
-
-            stop_timeout: Duration::from_secs(1),
+            stop_timeout: Duration::from_millis(100),
         }
     }
 }
@@ -143,6 +143,8 @@ pub(super) async fn run(
             let _all_ended = ended.recv().await;
         };
         or(finished, wait(bounds.stop_timeout)).await;
+        // Even on a busy host, every connection gets a turn to end its response.
+        executor.spawn(async {}).await;
     };
     in_turns(&executor, when_woken(serving)).await;
 }

@@ -209,6 +209,32 @@ fn the_tcp_address_closes_with_the_socket() {
 }
 
 #[test]
+fn every_stream_gets_its_end_even_if_the_time_to_stop_is_over() {
+    let mut world = World::new(100);
+    world.bounds.stop_timeout = Duration::ZERO;
+    let addr = world.open_http(&[]);
+    let (stop, stopped) = stopper();
+    world.run_until(
+        async |_| {
+            let mut streams = Vec::new();
+            for _ in 0..8 {
+                let mut stream = Connection::open_tcp(addr).await;
+                let request = format!("GET /v1/events HTTP/1.1\r\nHost: {addr}\r\n\r\n");
+                stream.send(request.as_bytes()).await;
+                assert_eq!(stream.read_head().await.status, 200);
+                streams.push(stream);
+            }
+            stop.send(()).await.expect("the server runs");
+            for stream in streams {
+                let rest = stream.read_to_end().await;
+                assert!(rest.ends_with("0\r\n\r\n"), "no last chunk in {rest:?}");
+            }
+        },
+        stopped,
+    );
+}
+
+#[test]
 fn http_1_0_needs_no_host_header() {
     let world = World::new(100);
     let addr = world.open_http(&[]);
