@@ -208,6 +208,16 @@ CASES = {
             [entry("wiped", 25, "h1")],
             [fault("power-off", 1, "h1", began=25)],
         ),
+        (
+            [*DIED, account(incident("restarted", 10, 19, "h2"))],
+            [fault("power-off", 1, "h1", "h2", began=10)],
+            [fault("power-off", 1, "h1", "h3", began=10)],
+        ),
+        (
+            [account(incident("run-interrupted", 11, 11, "h2"))],
+            [entry("lock-ledgers-deleted", 12, began=11.5)],
+            [entry("lock-ledgers-deleted", 20, began=19)],
+        ),
         ([*DIED, entry("wiped", 25, "h1")], [account(incident("restarted", 10, 19, "h2"))], [account()]),
         (DIED, [account(death())], [account(death(), death())]),
         (

@@ -155,5 +155,7 @@ class Scene:
             for job in "lock", "shard":
                 if not Path(f"/proc/{self.daemons.get((machine.port, job))}").exists():
                     return f"the job under the {job} of {machine.name} is not running"
+        if not self.history.since(time.monotonic() - 2, "lock-ledger"):
+            return "nobody uses the ledger of the lock job-list"
         written = {write["resource"] for write in self.history.since(time.monotonic() - 1, "write")}
         return next((f"the {resource} is vacant" for resource in RESOURCES if resource not in written), None)

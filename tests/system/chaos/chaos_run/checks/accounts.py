@@ -103,6 +103,8 @@ def invented(period: Period) -> Iterator[str]:
         elif incident["type"] == "app-down" and "SIGKILL" in summary:
             moves = [one for one in period.operations if one.facts.get("lingers") and one.facts["holder"] in incident["hosts"]]
             causes += [one for one in moves if one.first <= start <= one.last]
+        elif incident["type"] == "run-interrupted" and not causes and is_run_across_downgrade(incident, period):
+            continue
         elif incident["type"] in ABSENCES:
             each = [causes_of_absence(incident, host, period) for host in incident["hosts"]]
             causes = each[0] if all(each) else without_quorum
@@ -118,6 +120,12 @@ def invented(period: Period) -> Iterator[str]:
             jobs = [one for one in period.harms if one.effect is Effect.LOCK_JOB and one.host in incident["hosts"]]
             if any(start <= one.first <= end + SLACK for one in jobs):
                 yield f"a job was terminated, but: {summary}"
+
+
+def is_run_across_downgrade(incident: Entry, period: Period) -> bool:
+    """docs/upgrading.md, "Downgrade": version 7 cannot record the exit status of a run that was committed before."""
+    downgrades = having("lock-ledgers-deleted", period.history)
+    return any(one["began"] - SLACK <= incident["start"] <= one["t"] for one in downgrades)
 
 
 def is_expired_check(incident: Entry, period: Period) -> bool:
@@ -186,8 +194,10 @@ def omitted(period: Period) -> Iterator[str]:
         if not told and (kinds & SILENT == {"stop"} or subject in stopped & replaced):
             # A graceful stop is no incident, even if the next instance has arrived before the voters agreed on the leave.
             continue
-        if not told and (host_of(subject) == witness or is_wiped):
-            # An agent that restarts records its own crash without the verdict. A witness that has lost its records repeats that.
+        is_shared = any(one.kind == "power-off" and {witness, host_of(subject)} <= one.hosts for one in period.faults)
+        if not told and (host_of(subject) == witness or is_wiped or is_shared):
+            # An agent that restarts records its own crash without the verdict. A witness repeats that if it has lost its
+            # records, or has not seen the instance since its own restart.
             told = [one for one in period.incidents if one["type"] == "restarted" and [*one["hosts"]] == [host_of(subject)]][:1]
         if len(told) != 1 or host_of(subject) not in told[0]["hosts"]:
             yield f"the death of {subject} is told by {[one['summary'] for one in told]}"
