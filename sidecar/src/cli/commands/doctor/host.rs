@@ -43,16 +43,25 @@ pub(super) struct ClockReading {
 
 impl ClockReading {
     pub(super) fn now() -> ClockReading {
-        let read = |clock| {
+        ClockReading::of(|clock| {
             let time = clock_gettime(clock);
             let seconds = u64::try_from(time.tv_sec).unwrap_or_default();
             let nanos = u32::try_from(time.tv_nsec).unwrap_or_default();
             Duration::new(seconds, nanos)
+        })
+    }
+
+    /// Takes the fastest of three attempts, because a wait for the CPU between the two clocks would
+    /// look like a difference of their rates.
+    fn of(mut read: impl FnMut(ClockId) -> Duration) -> ClockReading {
+        let mut attempt = || {
+            let raw = read(ClockId::MonotonicRaw);
+            let adjusted = read(ClockId::Monotonic);
+            let took = read(ClockId::MonotonicRaw).saturating_sub(raw);
+            (took, adjusted, raw)
         };
-        ClockReading {
-            adjusted: read(ClockId::Monotonic),
-            raw: read(ClockId::MonotonicRaw),
-        }
+        let (_, adjusted, raw) = attempt().min(attempt()).min(attempt());
+        ClockReading { adjusted, raw }
     }
 
     /// The time that remains of the measurement that started with this reading.

@@ -39,6 +39,15 @@ fn clock_rate_of_this_host_is_measured() {
 }
 
 #[test]
+fn a_wait_for_the_cpu_between_two_clocks_is_no_adjustment() {
+    for late in 0..9 {
+        let mut times = (0..).map(|at| Duration::from_millis(if at < late { 0 } else { 4 }));
+        let reading = ClockReading::of(|_| times.next().expect("it never ends"));
+        assert_eq!(reading.adjusted, reading.raw, "a wait before read {late}");
+    }
+}
+
+#[test]
 fn low_file_limit_warns_and_very_low_limit_fails() {
     let of = |limit, open| judge_limit(limit, open, 0, "the agent may open").grade;
     assert_eq!(
