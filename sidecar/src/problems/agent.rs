@@ -71,7 +71,9 @@ pub(crate) fn of_agent(report: &StatusReport, unready: Option<&str>) -> Vec<Open
             status.voters.join(", "),
             if now == 1 { "voter" } else { "voters" },
         );
-        let text = format!("{names}; {now} more {voters} may fail ({full} when all voters work)");
+        let text = format!(
+            "the voters are {names}; {now} more {voters} may fail ({full} when all voters work)"
+        );
         let advice = "restart the voters that are down, or add a member, which replaces one within \
                       seconds; `muster members` shows their states. A voter that is alive also \
                       needs a working disk, and UDP to and from the coordinator";

@@ -34,6 +34,18 @@ fn the_last_run_is_shown_and_a_failed_one_is_one_incident() {
 }
 
 #[test]
+fn a_skipped_job_names_the_holder_and_reports_no_error() {
+    let pair = pair();
+    let job = pair.wrap(1, "lock job --min-hold 10m", SERVER);
+    prints(&job, "runs");
+    assert_fails(
+        &mut pair.muster(0, "lock job --min-hold 10m -- true"),
+        124,
+        "the command was not started: lock \"job\" is still held on n2\n",
+    );
+}
+
+#[test]
 fn an_interrupted_job_starts_again_only_with_a_positive_timeout() {
     let pair = pair();
     for (lock, sent) in [("stopped", Signal::TERM), ("killed", Signal::KILL)] {

@@ -123,6 +123,8 @@ fn refusal(problem: &Problem) -> String {
             "the agent rejected the request: {} (HTTP status {})",
             problem.title, problem.status
         ),
+        // A cron job ends like this on all hosts but one, so it must not read like an error.
+        detail if problem.word() == "lock-held" => in_cli_terms(detail),
         detail => format!("the agent rejected the request: {}", in_cli_terms(detail)),
     }
 }

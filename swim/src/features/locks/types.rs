@@ -236,7 +236,7 @@ pub enum LockError {
     #[error("the lock's value is {0} bytes; the limit is {max}", max = limits::LOCK_VALUE_BYTES)]
     TooLong(usize),
     /// The timeout passed while another program held the lock.
-    #[error("lock {name:?} is held on {holder}, and was not released within the timeout")]
+    #[error("lock {name:?} is still held on {holder}")]
     Held {
         /// The name of the lock.
         name: Name,
