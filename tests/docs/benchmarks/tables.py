@@ -190,7 +190,9 @@ def latency(results: Results) -> str:
 
 
 def phases(results: Results) -> str:
-    return report("\n".join(line for line in results.output("bench-phases").splitlines() if line.startswith("|")))
+    _, *rest = (line for line in results.output("bench-phases").splitlines() if line.startswith("|"))
+    head = "| Members | Next probe | Probe timeout | Confirmation | Commit | Delivery | Median total | Longest total |"
+    return report("\n".join([head, *rest]))
 
 
 def trials(results: Results, figure: str) -> dict[tuple[str, str], list[float]]:
@@ -241,7 +243,7 @@ def best_peers(services: Results, failover: Results, slow_links: Results) -> str
         row("A dead host leaves DNS", dns("Endpoint of a switched-off host")),
         row("The lock of a killed process passes on", of_case("process killed", locks)),
         row("The lock of a dead host passes on", of_case("host off", locks)),
-        row("A dead host behind a round trip of 1.5 s is detected", of_case(step, detected)),
+        row("A dead host on a slow link (1.5 s round trip) is detected", of_case(step, detected)),
     ]
     return table(["Time until", "Muster", "Best peer"], rows)
 
