@@ -83,14 +83,14 @@ def row(samples: Samples, scenario: str, system: str, runs: int) -> list[object]
 
 
 def run(folder: Path, smoke: bool) -> None:
-    clusters, rounds, seconds = (1, 1, 5) if smoke else (2, 2, 30)
+    rounds, seconds = (1, 5) if smoke else (4, 30)
     samples, cases = Samples(), [(scenario, system) for scenario in SCENARIOS for system in SYSTEMS]
-    load = run_all([partial(measure, samples, *case, seconds) for case in clusters * cases], folder, rounds)
+    load = run_all([partial(measure, samples, *case, seconds) for case in cases], folder, rounds)
     table(
         "False deaths and detection",
         f"Each run has five hosts with default settings. After {seconds} s on the slow network, a slow host is switched "
         f"off. The time runs until the first member declares it dead, for at most {PATIENCE} s. With Muster, the four other "
         f"hosts run a job under a lock, and the full uplink is the coordinator's. {load}",
         ["Network", "System", "Runs", "False deaths", "Terminated jobs", "Dead host detected"],
-        [row(samples, scenario.name, system, clusters * rounds) for scenario, system in cases],
+        [row(samples, scenario.name, system, rounds) for scenario, system in cases],
     )
