@@ -25,6 +25,18 @@ def host_of(member: str) -> str:
     return member.partition("/")[0].partition("-")[0]
 
 
+def parse_line(line: bytes) -> Entry:
+    """SIGKILL can end a write at a page boundary. The next entry then follows the fragment on the same line."""
+    start = 0
+    while True:
+        try:
+            entry: Entry = json.loads(line[start:])
+            return entry
+        except ValueError:
+            if (start := line.find(b"{", start + 1)) < 0:
+                raise
+
+
 class Recorder:
     def __init__(self, path: Path, host: str) -> None:
         self.file = os.open(path, os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o644)
@@ -47,7 +59,7 @@ class Reader:
             text = file.read()
         text = text[: text.rfind(b"\n") + 1]
         self.offset += len(text)
-        self.entries += map(json.loads, text.splitlines())
+        self.entries += map(parse_line, text.splitlines())
         return self.entries
 
     def since(self, t: float, op: str) -> list[Entry]:
