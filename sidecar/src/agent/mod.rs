@@ -7,6 +7,7 @@
 mod advertise;
 mod blocking;
 mod command;
+pub(crate) mod departure;
 mod event_loop;
 pub(crate) mod events;
 mod features;

@@ -19,6 +19,7 @@ pub use embedded::{Orders, run_embedded};
 pub use member::{Member, MemberBuilder, MemberError};
 
 use crate::access::Rules;
+use crate::agent::departure::DepartureFile;
 use crate::agent::{
     self, AgentError, AppWait, End, EventLog, EventLoop, Handle, Listeners, Reactor, Signal,
     Sockets, Store, TagState, TagStore, notify, process, report, required_app, state_file, system,
@@ -195,6 +196,10 @@ async fn run_instance(
     if has_held_name {
         node.insist();
     }
+    let departure = data_dir.map(DepartureFile::new);
+    if let Some(instance) = departure.as_ref().and_then(DepartureFile::read) {
+        node.report_departure(instance, clock.now());
+    }
     agent::announce(&node, &sockets, &socket);
     if let Some(http) = &http {
         announce_http(http);
@@ -265,6 +270,9 @@ async fn run_instance(
     let result = running.run(missed, early).await;
     if matches!(result, Ok(End::Left)) {
         handle.record_own_leave();
+        if let Some(file) = departure {
+            file.update(handle.read(Node::me)).await;
+        }
     }
     handle.stop_history().await;
     drop(stop);

@@ -3,11 +3,13 @@
 
 use std::sync::Arc;
 
-use super::{Profile, Summary, Tags};
+use super::{Instance, Profile, Summary, Tags};
 use crate::base::{Field, Fields};
 
 pub(super) const PROFILE: Field<Profile> = Field::new(1);
 pub(super) const SUMMARY: Field<Summary> = Field::new(2);
+/// An earlier instance that has left, although it may still be in the view (design: Restarts).
+const DEPARTURE: Field<Instance> = Field::new(3);
 
 /// All fields as their member encoded them, and the values of those that this release knows.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -28,6 +30,10 @@ impl Tags {
 
     pub(crate) fn summary(&self) -> Option<&Summary> {
         self.fields.as_ref()?.summary.as_ref()
+    }
+
+    pub(crate) fn departure(&self) -> Option<Instance> {
+        self.fields()?.get(DEPARTURE)
     }
 
     pub(crate) fn with_fields(&self, encoded: Fields) -> Tags {
@@ -55,6 +61,14 @@ impl Tags {
             self.fields()
                 .unwrap_or(&Fields::default())
                 .with(SUMMARY, summary),
+        )
+    }
+
+    pub(crate) fn with_departure(&self, departure: Option<&Instance>) -> Tags {
+        self.with_fields(
+            self.fields()
+                .unwrap_or(&Fields::default())
+                .with(DEPARTURE, departure),
         )
     }
 

@@ -428,7 +428,12 @@ fn return_better(stream: StreamId, pull: &Pull, cx: &mut Context<'_>) {
             None => !has_left(member),
         }
     });
-    let mut better = better.map(|(_, member)| member).peekable();
+    // The request has introduced this member as alive, possibly to a peer that had not met it.
+    let own_leave = cx
+        .members
+        .get(cx.me.name.as_str())
+        .filter(|me| has_left(me));
+    let mut better = better.map(|(_, member)| member).chain(own_leave).peekable();
     if better.peek().is_some() {
         send_members(stream, Vec::new(), better, cx);
     }

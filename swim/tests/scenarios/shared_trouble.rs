@@ -5,7 +5,7 @@ use std::time::Duration;
 use muster_swim::sim::{Cluster, Launch, Pid};
 use muster_swim::{ProtocolSettings, State, Tags, WorkerUpdate, limits};
 
-use crate::jobs::Jobs;
+use crate::jobs::{Jobs, lock_of};
 use crate::locks::entries::power_failure;
 use crate::support::*;
 use crate::verdicts::{agree, agreed, agreed_with, coordinator};
@@ -204,6 +204,75 @@ fn agents_that_restart_together_elect_without_waiting_for_a_lease() {
             coordinator(cluster).is_some()
         });
     }
+}
+
+/// The successor of the coordinator stops too, and has no quorum that could commit that.
+#[test]
+fn agents_that_restart_together_are_not_reported_as_dead() {
+    for seed in seeds(0..100) {
+        let (mut cluster, mut pids) = agreed(seed, 5);
+        cluster
+            .lock(pids[0], lock_of(pids[0]))
+            .expect("it is valid");
+        cluster.run_for(secs(5));
+        let lost = pids.remove(1);
+        cluster.crash_host(lost);
+        cluster.run_for(secs(1));
+        let mut stopping = pids.clone();
+        let first = coordinator(&cluster).expect("one decides");
+        cluster.leave(first);
+        cluster.run_for(ms(3));
+        let others: Vec<Pid> = pids.iter().copied().filter(|pid| *pid != first).collect();
+        cluster.leave(others[0]);
+        let epoch = |cluster: &Cluster| cluster.node(first).agreement(cluster.clock(first)).epoch;
+        let before = epoch(&cluster);
+        while epoch(&cluster) == before && cluster.up().contains(&first) {
+            cluster.run_for(ms(1));
+        }
+        others[1..].iter().for_each(|pid| cluster.leave(*pid));
+        while !stopping.is_empty() {
+            cluster.run_for(ms(20));
+            let up = cluster.up();
+            let exited = stopping.extract_if(.., |pid| !up.contains(pid));
+            pids.extend(exited.map(|pid| cluster.restart(pid)));
+        }
+        cluster.run_for(secs(5));
+        for event in pids.iter().flat_map(|pid| cluster.events(*pid)) {
+            let is_lost = event.member.name == cluster.launched(lost).name;
+            assert!(is_lost || event.kind.as_str() != "member-dead", "{event:?}");
+        }
+    }
+}
+
+#[test]
+fn only_a_graceful_stop_gets_the_verdict_left_afterwards() {
+    let (mut cluster, pids) = agreed(1, 3);
+    let mut pid = pids[2];
+    for (is_graceful, expected) in [(true, "member-left"), (false, "member-dead")] {
+        let instance = cluster.node(pid).identity().instance;
+        pids[..2].iter().for_each(|pid| cluster.pause(*pid));
+        cluster.set_silent(&[pid], true);
+        match is_graceful {
+            true => cluster.leave(pid),
+            false => cluster.crash(pid),
+        }
+        cluster.run_for(secs(10));
+        // An instance that is never admitted passes the report on.
+        pid = cluster.restart(pid);
+        pid = restart(&mut cluster, &[pid])[0];
+        cluster.set_silent(&[pid], false);
+        pids[..2].iter().for_each(|pid| cluster.resume(*pid));
+        cluster.run_for(secs(20));
+        for witness in &pids[..2] {
+            let verdicts: Vec<&str> = (cluster.events(*witness).iter())
+                .filter(|of| (of.member.name.as_str(), of.member.instance) == ("n2", instance))
+                .map(|of| of.kind.as_str())
+                .filter(|kind| ["member-left", "member-dead"].contains(kind))
+                .collect();
+            assert_eq!(verdicts, [expected]);
+        }
+    }
+    cluster.check();
 }
 
 #[test]

@@ -199,6 +199,35 @@ fn a_graceful_restart_of_the_only_voter_is_no_failure_for_a_member_that_missed_i
 }
 
 #[test]
+fn a_graceful_stop_that_the_voters_have_missed_is_no_death() {
+    let mut cluster = Cluster::formed(Options::of(3).with(&["--outage-tolerance=1m"]));
+    cluster.wait_voters(3);
+    let stopped = cluster.coordinator() % 3 + 1;
+    cluster.wait(TIMEOUT, "cluster version 8", |cluster| {
+        let status = cluster.host(stopped).status()?;
+        (status["cluster_version"] == 8)
+            .then_some(())
+            .ok_or(status.to_string())
+    });
+    let marks = cluster.marks();
+    cluster.network().set_cable(stopped, false);
+    cluster.host(stopped).terminate();
+    cluster
+        .host_mut(stopped)
+        .wait_exit(LONG_TIMEOUT)
+        .expect("it exits");
+    cluster.start(stopped);
+    cluster.wait(TIMEOUT, "it runs", |cluster| {
+        cluster.host(stopped).status().map(drop)
+    });
+    cluster.network().set_cable(stopped, true);
+    cluster.wait(LONG_TIMEOUT, "it has left and returned", |cluster| {
+        cluster.others_logged(&marks, "member-left", &[stopped])?;
+        cluster.others_logged(&marks, "member-up", &[stopped])
+    });
+}
+
+#[test]
 fn a_member_that_is_absent_after_all_others_have_restarted_is_recorded_as_dead() {
     let mut cluster = Cluster::formed(Options {
         non_voting: vec![4, 5],

@@ -129,13 +129,30 @@ impl ActiveTerm<'_> {
             if !self.still_holds(&change, cx) {
                 continue;
             }
-            if !capacity.reserve(&change) {
+            let departure = self.departure_before(&change, cx);
+            if !departure
+                .iter()
+                .chain([&change])
+                .all(|of| capacity.reserve(of))
+            {
                 self.term.urgent.insert(name, change);
                 break;
             }
+            changes.extend(departure);
             changes.push(change);
         }
         changes
+    }
+
+    /// An instance that an admission replaces counts as dead, unless it is removed first.
+    fn departure_before(&self, change: &Change, cx: &NodeState<'_>) -> Option<Change> {
+        let Change::Up { name, .. } = change else {
+            return None;
+        };
+        let instance = self.learner.admitted_instance(name)?;
+        let name = name.clone();
+        self.has_relayed_leave(&name, instance, cx)
+            .then_some(Change::Left { name, instance })
     }
 
     /// Adds the next batch of rulings. A batch is split only if it does not fit into one cut.
@@ -231,10 +248,14 @@ impl ActiveTerm<'_> {
         })
     }
 
+    /// Whether another member, or a later instance, has reported that this instance has left.
     fn has_relayed_leave(&self, name: &Name, instance: Instance, cx: &NodeState<'_>) -> bool {
         let held = cx.members.get(name.as_str());
         let held = held.map(|member| &member.statement);
-        held.is_some_and(|held| held.status == Status::Left && held.record.instance == instance)
+        held.is_some_and(|held| {
+            held.status == Status::Left && held.record.instance == instance
+                || held.record.tags.departure() == Some(instance)
+        })
     }
 
     /// A member's count of recent removals, including the one that is about to be committed.

@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 
 use crate::base::{Lifecycle, Time};
+use crate::members::Instance;
 use crate::node::Node;
 use crate::protocol::participation::{Awaited, SeedError, SeedInfo};
 
@@ -82,6 +83,24 @@ impl Node {
     /// ```
     pub fn insist(&mut self) {
         self.participation.insist();
+    }
+
+    /// Reports that an earlier instance of this member has left gracefully, so that it gets the
+    /// verdict `left` instead of `dead`. Call it before [`Node::join`] if the previous node ended
+    /// with [`Stop::Left`](crate::Stop::Left) while its own verdict was still `up`.
+    ///
+    /// ```
+    /// # use muster_swim::doctest::*;
+    /// # let (previous, now) = founder()?;
+    /// # let mut node = member("anna", "10.0.0.1:7946")?;
+    /// if previous.me().verdict == Some(muster_swim::Verdict::Up) {
+    ///     node.report_departure(previous.me().instance, now);
+    /// }
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn report_departure(&mut self, instance: Instance, now: Time) {
+        self.enter(now);
+        step!(self.membership.report_departure(instance));
     }
 
     /// Whether another member has taken this node's name, for example while this node was cut off.

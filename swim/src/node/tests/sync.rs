@@ -376,6 +376,19 @@ fn a_large_table_is_sent_in_frames_within_the_limit() {
     );
 }
 
+#[test]
+fn a_member_that_pulls_while_it_leaves_returns_its_departure() {
+    let (mut node, peers) = settled_among(1);
+    let (stream, _) = pulling(&mut node, &peers[0]);
+    node.call(|node, now| node.leave(now));
+    let bytes = crate::wire::encode_frame(&state("p0", vec![0], Vec::new()));
+    node.call(|node, now| node.handle_stream_data(stream, &bytes, now));
+    let me = node.node.identity().name;
+    let returned = entries_sent_on(&mut node, stream);
+    let own = returned.iter().find(|of| of.record.name == me);
+    assert_eq!(own.map(|of| of.status), Some(Status::Left));
+}
+
 /// An endless response would exhaust the memory.
 #[test]
 fn an_answer_longer_than_any_table_is_cut_off() {

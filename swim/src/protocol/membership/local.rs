@@ -45,7 +45,7 @@ impl Membership {
         }
     }
 
-    /// Adds the profile, as far as the cluster version has room for it.
+    /// Adds the profile and any departure, as far as the cluster version has room for them.
     pub(super) fn with_profile(&mut self, tags: &Tags, cx: &mut Context<'_>) -> Tags {
         let intent = match cx.agreed.voter().key() {
             _ if self.local_apps.is_leaving => Intent::Retires,
@@ -57,7 +57,13 @@ impl Membership {
             profile.abandoned_epoch = cx.agreed.coordinator().abandoned_epoch();
             profile.is_prepared = cx.agreed.is_prepared();
         }
+        let tags = tags.with_departure(self.departure.as_ref());
         self.fit(&tags.with_profile(profile.as_ref()), cx)
+    }
+
+    pub(crate) fn report_departure(&mut self, instance: Instance, cx: &mut Context<'_>) {
+        self.departure = Some(instance);
+        self.refresh_profile(cx);
     }
 
     /// Publishes the record's fields, if they have changed.

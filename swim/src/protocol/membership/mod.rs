@@ -62,6 +62,8 @@ pub(crate) struct Membership {
     unnoticed_pause: Option<Time>,
     /// The last instance of this node that was in the view, until its removal is reported.
     admitted_as: Option<Instance>,
+    /// An instance of an earlier process that has left without a verdict.
+    departure: Option<Instance>,
     /// When this process learned of its removal, until a later instance is admitted.
     pub(crate) removed_at: Option<Time>,
     /// Whether this node has given up its name, and is about to stop.
@@ -86,6 +88,7 @@ impl Membership {
             unnoticed_pause: None,
             omits_summary: false,
             admitted_as: None,
+            departure: None,
             removed_at: None,
             is_replaced: false,
             timers: Timers::default(),

@@ -5,9 +5,11 @@ use std::time::Duration;
 
 use super::Cluster;
 use crate::base::Time;
+use crate::history::Verdict;
 use crate::members::{AppError, AppHealth, Attachment, Ending, Instance, Name, TagError};
 use crate::node::simulated::Formed;
 use crate::node::{Identity, KeyChange, Node, RecoverError, Ticket};
+use crate::runtime::Stop;
 use crate::sim::clock::Clock;
 use crate::sim::disks::Keeping;
 use crate::sim::process::{Condition, Launch, Pid, Process};
@@ -49,11 +51,17 @@ impl Cluster {
         if self.plays_previous_release {
             settings.release = crate::limits::OLDEST_PROTOCOL;
         }
+        let departure = self
+            .uncommitted_departure(&launch)
+            .filter(|_| !memory.stored.is_empty() && !self.plays_previous_release);
         let node = || {
             let (settings, identity) = (settings.clone(), identity.clone());
             let mut node = Node::with_settings(settings, identity, memory.clone(), seed, read)
                 .expect("the scenario's settings are valid");
             node.set_keys(launch.keys.clone(), launch.plaintext, read);
+            if let Some(instance) = departure {
+                node.report_departure(instance, read);
+            }
             node.share(self.records.clone(), self.rosters.clone());
             node.reserve(self.options.expected);
             node
@@ -74,6 +82,18 @@ impl Cluster {
         self.processes.push(Process { twin, ..process });
         self.join(pid, &seeds);
         pid
+    }
+
+    /// What an agent would find in its file `departure`.
+    fn uncommitted_departure(&self, launch: &Launch) -> Option<Instance> {
+        let stopped = self.processes.iter().filter(|of| {
+            matches!(of.condition, Condition::Stopped(Stop::Left, _))
+                && (&of.launch.name, of.launch.stranger) == (&launch.name, launch.stranger)
+        });
+        let last = stopped
+            .map(|of| of.node.me())
+            .rfind(|me| me.verdict.is_some())?;
+        (last.verdict == Some(Verdict::Up)).then_some(last.instance)
     }
 
     pub(super) fn next_pid(&self) -> Pid {

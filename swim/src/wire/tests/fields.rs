@@ -99,6 +99,17 @@ pub(super) fn samples() -> Vec<(String, Frame)> {
             },
         ),
         (
+            "pull-departure",
+            Frame::Pull {
+                cluster: name("muster"),
+                record: Record {
+                    tags: Tags::default().with_departure(Some(&instance)),
+                    ..golden::record_ipv4()
+                },
+                buckets: vec![0],
+            },
+        ),
+        (
             "pull-fields",
             Frame::Pull {
                 cluster: name("muster"),

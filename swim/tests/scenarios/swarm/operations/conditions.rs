@@ -119,8 +119,6 @@ impl Run {
                 let pid = self.hosts[*at].pid;
                 if !self.is_stalled(*at) && *stops <= self.cluster.now() {
                     *stops += HOUR;
-                    self.hosts[*at].lost_instance =
-                        Some(self.cluster.node(pid).identity().instance);
                     self.cluster.leave(pid);
                 } else if !self.cluster.up().contains(&pid) {
                     if *ticks == 0 {

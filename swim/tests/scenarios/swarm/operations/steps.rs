@@ -102,8 +102,12 @@ impl Run {
     }
 
     pub(super) fn await_exit(&mut self, at: usize, limit: Duration) {
-        self.hosts[at].lost_instance =
-            Some(self.cluster.node(self.hosts[at].pid).identity().instance);
+        let host = &mut self.hosts[at];
+        let node = self.cluster.node(host.pid);
+        // Otherwise the next instance reports a departure that the voters have missed.
+        if host.launch.keeping != Keeping::Disk || node.cluster_version().number < 8 {
+            host.lost_instance = Some(node.identity().instance);
+        }
         self.within(limit, "the agent exits", |run| !run.is_running(at));
     }
 

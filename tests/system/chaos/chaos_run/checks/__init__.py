@@ -1,7 +1,7 @@
 """Judges a history. It shares no code with Muster, and knows only what the programs and the steps recorded."""
 
 from ..history import Entry
-from . import accounts, apps, causes, deadlines, events, holders, isolation, lock_ledgers, registrations, tags, views
+from . import accounts, apps, causes, deadlines, departures, events, holders, isolation, lock_ledgers, registrations, tags, views
 from .base import Violation
 
 CHECKS = [
@@ -28,6 +28,7 @@ CHECKS = [
     events.check_live_lists,
     deadlines.check_tolerance,
     deadlines.check_moves,
+    departures.check_departures,
     causes.check_causes,
     accounts.check_accounts,
     isolation.check_sightings,
