@@ -169,6 +169,13 @@ END = entry("steady", 100)
 
 # For each rule: what both histories begin with, the correct end, and the wrong end.
 CASES = {
+    "departure": [
+        (
+            [fault("stop", 0.8, *HOSTS), entry("exited", 10.5, "h2", stopped="h2/1")],
+            [event(12, type="member-left", subject="h2/1")],
+            [dead(12)],
+        ),
+    ],
     "one holder": [
         (holds("h1", 1, 1, 3), holds("h2", 2, 4), holds("h2", 2, 2)),
         (holds("h1", 1, 1, 5) + [SPLIT], holds("h2", 2, 2), holds("h2", 2, 4)),
