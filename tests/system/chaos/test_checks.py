@@ -171,7 +171,7 @@ END = entry("steady", 100)
 CASES = {
     "departure": [
         (
-            [fault("stop", 0.8, *HOSTS), entry("exited", 10.5, "h2", stopped="h2/1")],
+            [*restart(*HOSTS), entry("exited", 10, "h2", stopped="h2/1")],
             [event(12, type="member-left", subject="h2/1")],
             [dead(12)],
         ),
