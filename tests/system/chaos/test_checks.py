@@ -306,7 +306,11 @@ CASES = {
         ([entry("call", 2, call="c", outcome="unknown"), EXECUTED], [], [EXECUTED]),
     ],
     "no write is lost": [([STORED], [entry("taken", 2, job="j", step=3)], [entry("taken", 2, job="j", step=1)])],
-    "true lists": [([entry("ended", 0, port=80)], [listed(1, 80)], [listed(99, 80)])],
+    "true lists": [
+        ([entry("ended", 0, port=80)], [listed(1, 80)], [listed(99, 80)]),
+        ([entry("ended", 20, port=80), fault("pause-host", 40, "h1")], [listed(79, 80)], [listed(81, 80)]),
+        ([entry("ended", 20, port=80), listed(51, 80)], [fault("pause-host", 40, "h1")], [fault("pause-host", 40, "h2")]),
+    ],
     "one listed leader": [([], [listed(1, 80, service="leader")], [listed(1, 80, 81, service="leader")])],
     "no crash": [([], [], [entry("crash", 1, trace="")])],
     "same views": [

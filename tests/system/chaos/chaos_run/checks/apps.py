@@ -8,6 +8,7 @@ from .base import Violation, is_void, windows
 from .disturbances import disturbances
 
 # The seconds after which an endpoint whose program was killed must have left every list.
+# They count only while the agent that has the list runs.
 UNLISTED_WITHIN = 30
 
 # A ledger whose last write is this close before a fault that loses copies may be lost too.
@@ -59,13 +60,15 @@ def untaken_jobs(history: list[Entry]) -> list[str]:
 
 def check_services(history: list[Entry]) -> Iterator[Violation]:
     ended = {entry["port"]: entry["t"] for entry in having("ended", history)}
+    pauses = [one for one in having("disturbance", history) if one["kind"] in ("pause-agent", "pause-host")]
     reported: set[int] = set()
     for listed in having("listed", history):
         t, host, ports = listed["t"], listed["host"], listed["ports"]
         if listed["service"] == "leader" and len(ports) > 1:
             yield Violation(t, "one listed leader", f"{host} lists the ports {ports}")
         for port in set(ports) & ended.keys() - reported:
-            if (age := t - ended[port]) > UNLISTED_WITHIN:
+            paused = [min(t, one["t"]) - max(ended[port], one["began"]) for one in pauses if host in one["hosts"]]
+            if (age := t - ended[port]) > UNLISTED_WITHIN + sum(max(0, seconds) for seconds in paused):
                 reported.add(port)
                 yield Violation(t, "true lists", f"{host} lists port {port} {age:.0f} s after its end")
 

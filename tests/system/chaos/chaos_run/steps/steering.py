@@ -63,7 +63,9 @@ def pause_failover(scene: Scene, victims: Victims) -> None:
         began = time.monotonic()
 
         def is_listed() -> bool:
-            return any(one["service"] == "leader" and one["ports"] for one in scene.history.since(began, "listed"))
+            """A host that is cut off still has its list from before the failure."""
+            own = [one for one in scene.history.since(began, "listed") if one["host"] == holder.name]
+            return any(one["service"] == "leader" and one["ports"] for one in own)
 
         eventually(is_listed, "the leader to pass its check", RECOVERY, 0.2)
     scene.insist(holder, "locks", "--resume=leader")
