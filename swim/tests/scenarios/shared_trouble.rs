@@ -276,6 +276,27 @@ fn only_a_graceful_stop_gets_the_verdict_left_afterwards() {
 }
 
 #[test]
+fn a_crash_before_the_admission_is_a_death_even_after_a_graceful_stop() {
+    let (mut cluster, pids) = agreed_with(1, 3, |at| {
+        let mut launch = Launch::numbered(at).seed(Launch::numbered(2).addr);
+        launch.config.voters = 1;
+        launch
+    });
+    let voter = coordinator(&cluster).expect("one decides");
+    assert_eq!(voter, pids[0]);
+    cluster.crash(voter);
+    let next = restart(&mut cluster, &pids[1..2])[0];
+    cluster.run_for(secs(5));
+    cluster.crash(next);
+    cluster.run_for(secs(20));
+    cluster.restart(voter);
+    cluster.run_for(secs(40));
+    let is_reported = (cluster.events(pids[2]).iter())
+        .any(|of| (of.member.name.as_str(), of.kind.as_str()) == ("n1", "member-dead"));
+    assert!(is_reported);
+}
+
+#[test]
 fn a_dead_member_stays_listed_over_restarts_until_it_is_removed_or_forgotten() {
     for is_removed in [false, true] {
         let (mut cluster, mut pids) = agreed_with(1, 5, |at| {

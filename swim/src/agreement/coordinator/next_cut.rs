@@ -150,9 +150,9 @@ impl ActiveTerm<'_> {
             return None;
         };
         let instance = self.learner.admitted_instance(name)?;
+        let successor = &cx.members.get(name.as_str())?.statement.record;
         let name = name.clone();
-        self.has_relayed_leave(&name, instance, cx)
-            .then_some(Change::Left { name, instance })
+        (successor.tags.departure() == Some(instance)).then_some(Change::Left { name, instance })
     }
 
     /// Adds the next batch of rulings. A batch is split only if it does not fit into one cut.
@@ -248,13 +248,14 @@ impl ActiveTerm<'_> {
         })
     }
 
-    /// Whether another member, or a later instance, has reported that this instance has left.
+    /// Whether this instance has left, and any later one too. One that crashes before its admission
+    /// gets no verdict of its own, so the verdict on this one must report the death.
     fn has_relayed_leave(&self, name: &Name, instance: Instance, cx: &NodeState<'_>) -> bool {
         let held = cx.members.get(name.as_str());
         let held = held.map(|member| &member.statement);
         held.is_some_and(|held| {
-            held.status == Status::Left && held.record.instance == instance
-                || held.record.tags.departure() == Some(instance)
+            let has_departed = held.record.tags.departure() == Some(instance);
+            held.status == Status::Left && (held.record.instance == instance || has_departed)
         })
     }
 
