@@ -2,20 +2,40 @@
 
 use std::fs;
 use std::io::{BufRead, BufReader, ErrorKind, Write};
-use std::net::TcpListener;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, channel};
 use std::thread;
 
 use muster_tests::{Agent, Running, TestDir, signal, stdout, wait_for};
 use rustix::process::Signal;
+use socket2::{Domain, Socket, Type};
 
 use crate::check_cases::{assert_judged, services};
 use crate::services::backend;
 
 /// Answers without waiting for the request, and passes that on. Returns its port.
 fn server(address: &str, response: String) -> (u16, Receiver<String>) {
-    let listener = TcpListener::bind((address, 0)).expect("a free port");
+    serve(
+        TcpListener::bind((address, 0)).expect("a free port"),
+        response,
+    )
+}
+
+/// Listens on `address`. The socket keeps other tests from listening on that port of `other`.
+fn sole_listener(address: IpAddr, other: IpAddr) -> (TcpListener, Socket) {
+    loop {
+        let listener = TcpListener::bind((address, 0)).expect("a free port");
+        let other = SocketAddr::new(other, listener.local_addr().expect("it is bound").port());
+        let socket = Socket::new(Domain::for_address(other), Type::STREAM, None).expect("a socket");
+        match socket.bind(&other.into()) {
+            Ok(()) => return (listener, socket),
+            Err(error) => assert_eq!(error.kind(), ErrorKind::AddrInUse),
+        }
+    }
+}
+
+fn serve(listener: TcpListener, response: String) -> (u16, Receiver<String>) {
     let port = listener.local_addr().expect("it is bound").port();
     let (sender, requests) = channel();
     thread::spawn(move || {
@@ -73,8 +93,10 @@ fn a_response_is_judged_as_curl_would() {
 
 #[test]
 fn a_request_has_the_host_of_its_url_and_reaches_either_loopback_address() {
-    for address in ["127.0.0.1", "::1"] {
-        let (port, requests) = server(address, "HTTP/1.1 204 No Content\r\n\r\n".to_owned());
+    let (ipv4, ipv6) = (Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into());
+    for (address, other) in [(ipv4, ipv6), (ipv6, ipv4)] {
+        let (listener, _reserved) = sole_listener(address, other);
+        let (port, requests) = serve(listener, "HTTP/1.1 204 No Content\r\n\r\n".to_owned());
         let check =
             format!("http = 'http://localhost:{port}/up?x', headers = {{ X-Token = 'a b' }}");
         assert_judged(&TestDir::new(), &[(80, check, None)]);
