@@ -245,7 +245,7 @@ fn counts(status: &Status, style: Style) -> String {
 
 fn health(score: u8, style: Style) -> String {
     let (word, tone) = match score {
-        0 => ("good", Tone::Good),
+        0 => ("this agent is responsive", Tone::Good),
         1..=3 => (
             "this agent is sometimes slow, so it waits longer before it suspects others",
             Tone::Warning,

@@ -44,6 +44,17 @@ fn status_shows_identity_quorum_and_counters() {
 }
 
 #[test]
+fn health_describes_only_the_agent_when_the_quorum_is_lost() {
+    let lost = Status {
+        quorum: "lost".into(),
+        health: 0,
+        ..status()
+    };
+    let lines = status_lines(&lost.into(), Style::PLAIN);
+    assert_eq!(lines[6], "  health      this agent is responsive");
+}
+
+#[test]
 fn forming_cluster_shows_no_coordinator_and_no_view() {
     let forming = Status {
         quorum: "forming".into(),
