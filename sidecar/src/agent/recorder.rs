@@ -7,7 +7,8 @@ use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use muster_swim::{
-    AppHealth, AppState, EventKind, Instance, Listing, Name, Node, Time, UnreachableCause,
+    AppHealth, AppState, EventKind, Instance, Listing, Name, Node, ProtocolSettings, Time,
+    UnreachableCause,
 };
 
 use self::app_services::AppServices;
@@ -78,6 +79,8 @@ pub(crate) struct Recorder {
     pause: Option<(Millis, Millis)>,
     /// The periods without a quorum, or in which the agent was paused.
     blind: VecDeque<(Millis, Millis)>,
+    /// The periods in which earlier runs were isolated, in wall-clock time.
+    isolated_before: Vec<(Millis, Millis)>,
 }
 
 impl Recorder {
@@ -100,6 +103,7 @@ impl Recorder {
             last_turn: uptime(),
             pause: None,
             blind: VecDeque::new(),
+            isolated_before: Vec::new(),
         }
     }
 
@@ -123,6 +127,7 @@ impl Recorder {
             added.extend(self.store.add(&crash));
         }
         added.extend(self.store.add(&record));
+        self.isolated_before = self.store.isolations(&self.me);
         self.store.expire(history::millis_of(SystemTime::now()));
         if let Some(file) = &mut self.file {
             file.resume(&self.store, added);
@@ -251,9 +256,7 @@ impl Recorder {
             event.kind,
             EventKind::QuorumLost | EventKind::SelfRemoved { .. }
         ) {
-            let (settings, now) = (node.effective_settings(), uptime());
-            let unnoticed = settings.period * UNNOTICED_PERIODS + settings.outage_tolerance;
-            let unnoticed = Millis::try_from(unnoticed.as_millis()).unwrap_or(now);
+            let (unnoticed, now) = (unnoticed(node.effective_settings()), uptime());
             self.note_blind(now.saturating_sub(unnoticed), now);
         }
         if !self.is_worth_keeping(event) {
@@ -398,11 +401,12 @@ impl Recorder {
     }
 
     /// When this agent has seen the events as they happened.
-    pub(super) fn witnessed(&self) -> Coverage {
+    pub(super) fn witnessed(&self, settings: &ProtocolSettings) -> Coverage {
         let wall = |time: Millis| time.saturating_add_signed(self.boot);
-        self.store
-            .coverage()
-            .without(self.blind.iter().map(|(from, to)| (wall(*from), wall(*to))))
+        let blind = self.blind.iter().map(|(from, to)| (wall(*from), wall(*to)));
+        let earlier = (self.isolated_before.iter())
+            .map(|(from, to)| (from.saturating_sub(unnoticed(settings)), *to));
+        self.store.coverage().without(blind.chain(earlier))
     }
 
     /// If the clock is set soon after the start, or after it was last set, it was wrong meanwhile,
@@ -464,6 +468,12 @@ pub(super) fn own_report(kind: Kind, me: &Name) -> Record {
     record
 }
 
+/// How long a member may be cut off before it notices.
+fn unnoticed(settings: &ProtocolSettings) -> Millis {
+    let longest = settings.period * UNNOTICED_PERIODS + settings.outage_tolerance;
+    Millis::try_from(longest.as_millis()).unwrap_or(Millis::MAX)
+}
+
 /// It fits a number in JavaScript.
 fn new_id() -> u64 {
     fastrand::u64(1..1 << 53)
@@ -485,39 +495,4 @@ fn time_of_boot() -> i64 {
 }
 
 #[cfg(all(test, feature = "cli"))]
-mod tests {
-    use muster_swim::sim::{Cluster, Launch, Options};
-
-    use super::*;
-
-    #[test]
-    fn marks_that_are_replayed_before_the_admission_are_not_recorded() {
-        let mut cluster = Cluster::new(1, Options::default());
-        let pid = cluster.launch(Launch::numbered(0));
-        let me = cluster.node(pid).me();
-        let event = |kind: &EventKind| muster_swim::Event {
-            time: Time::ZERO,
-            member: me.clone(),
-            kind: kind.clone(),
-            view: muster_swim::View(1),
-            epoch: muster_swim::Epoch(1),
-        };
-        let unreachable = |cause| EventKind::Unreachable { cause };
-        let marks = [
-            EventKind::Degraded { evidence: None },
-            unreachable(UnreachableCause::Verdict),
-        ];
-        let mut recorder = Recorder::new(me.instance);
-        assert!(
-            !marks
-                .iter()
-                .any(|mark| recorder.is_worth_keeping(&event(mark)))
-        );
-        assert!(recorder.is_worth_keeping(&event(&EventKind::Up)));
-        assert!(
-            marks
-                .iter()
-                .all(|mark| recorder.is_worth_keeping(&event(mark)))
-        );
-    }
-}
+mod tests;

@@ -338,6 +338,26 @@ impl Store {
         Coverage::new(since, gaps)
     }
 
+    /// The periods in which the agent `me` had no quorum, including a pause that cost it the
+    /// quorum, and the moments at which it learned of its removal.
+    pub(crate) fn isolations(&self, me: &str) -> Vec<(Millis, Millis)> {
+        let (mut periods, mut lost) = (Vec::new(), None);
+        for entry in &self.classes[Class::Decisions as usize] {
+            let Some(record) = entry.record().filter(|record| record.member == me) else {
+                continue;
+            };
+            if record.kind == Kind::QuorumLost {
+                let pause = record.since.as_deref().and_then(parse_time);
+                lost.get_or_insert(pause.unwrap_or(entry.time));
+            } else if record.kind == Kind::SelfRemoved {
+                periods.push((entry.time, entry.time));
+            } else if matches!(record.kind, Kind::QuorumRegained | Kind::AgentStarted) {
+                periods.extend(lost.take().map(|from| (from, entry.time)));
+            }
+        }
+        periods
+    }
+
     pub(crate) fn time_of_death(&self, member: &str, instance: u64) -> Option<Millis> {
         let (of, time) = self.dead.get(member)?;
         (*of == Some(instance)).then_some(*time)

@@ -292,7 +292,7 @@ impl Voter {
         let body = to_json(&Request {
             name: handle.read(|node| node.identity().name.to_string()),
             after: self.fetched,
-            coverage: recorder.witnessed(),
+            coverage: handle.read(|node| recorder.witnessed(node.effective_settings())),
             instead,
             preferred,
             clock: SenderClock::of(&reports),
