@@ -327,9 +327,8 @@ fn restart_some(cluster: &mut Cluster, pids: &mut Vec<Pid>) {
     let count = *cluster.dice().pick(&[1, 1, 2, pids.len()]);
     let some = cluster.dice().sample(pids, count);
     pids.retain(|pid| !some.contains(pid));
-    let end = *cluster
-        .dice()
-        .pick(&[Cluster::leave, Cluster::crash, Cluster::crash_host]);
+    let ends = [Cluster::leave, Cluster::crash, Cluster::crash_host];
+    let end = *cluster.dice().pick(&ends);
     some.iter().for_each(|pid| end(cluster, *pid));
     must(cluster, secs(10), "they exit", |cluster| {
         some.iter().all(|pid| !cluster.up().contains(pid))
