@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use muster_swim::sim::{Cluster, Launch, Pid};
-use muster_swim::{ProtocolSettings, State, Tags, WorkerUpdate, limits};
+use muster_swim::{LockUpdate, ProtocolSettings, State, Tags, WorkerUpdate, limits};
 
 use crate::jobs::{Jobs, lock_of};
 use crate::locks::entries::power_failure;
@@ -397,6 +397,47 @@ fn a_free_lock_ends_the_longer_wait_for_readmission() {
         secs(2),
         "it is readmitted",
         Cluster::is_unanimous,
+    );
+}
+
+#[test]
+fn a_lock_that_outlasts_a_verdict_ends_the_longer_wait_for_readmission() {
+    let mut outlasted = 0;
+    for outage in (2_400..3_800).step_by(100).map(ms) {
+        let (mut cluster, pids) = agreed(1, 3);
+        let holder = pids[2];
+        cluster.set_silent(&[holder], true);
+        cluster.run_for(secs(8));
+        cluster.set_silent(&[holder], false);
+        cluster.run_for(secs(12));
+        cluster.lock(holder, lock_of(holder)).expect("it is valid");
+        let mut keeps_lock = true;
+        let mut run = |cluster: &mut Cluster, duration: Duration| {
+            for _ in 0..duration.as_millis() / 100 {
+                cluster.run_for(ms(100));
+                for (_, _, news) in cluster.take_lock_news(holder) {
+                    if let LockUpdate::Held { lock, .. } = news {
+                        cluster.note_lock_read(holder, lock);
+                    } else {
+                        keeps_lock &= matches!(news, LockUpdate::Waits { .. });
+                    }
+                }
+            }
+        };
+        run(&mut cluster, secs(6));
+        let since = cluster.now();
+        cluster.set_silent(&[holder], true);
+        run(&mut cluster, outage);
+        cluster.set_silent(&[holder], false);
+        run(&mut cluster, secs(8));
+        if keeps_lock && !all_events(&cluster, "member-dead", since).is_empty() {
+            outlasted += 1;
+            assert!(cluster.is_unanimous(), "after an outage of {outage:?}");
+        }
+    }
+    assert!(
+        outlasted > 0,
+        "no outage ended between a verdict and the lease"
     );
 }
 

@@ -77,7 +77,7 @@ pub(crate) enum Input {
     Ask(Ticket, CoordinatorRequest),
     /// As the coordinator, commit a new epoch.
     NewEpoch,
-    /// As the coordinator, this member has a free lock that waits for this other one.
+    /// As the coordinator, this member has a lock that this other one holds, or must take over.
     Needed(Name),
     /// As the coordinator, this member has answered a request for the lease of a lock or shard.
     LeaseRequested {

@@ -44,7 +44,7 @@ struct Check {
 struct Candidate {
     instance: Instance,
     wait: Duration,
-    /// Whether a free lock has no other candidate.
+    /// Whether it still holds a lock, or a free lock has no other candidate.
     is_needed: bool,
     /// Since when it has been continuously reachable.
     since: Time,

@@ -290,7 +290,7 @@ impl Coordinator {
         cx: &mut LeaseContext<'_>,
     ) -> Vec<(Token, LostCause)> {
         let expires = cx.now + cx.lease();
-        let mut lost = Vec::new();
+        let (count, mut lost) = (tokens.len(), Vec::new());
         for token in tokens {
             let table = self.table();
             let is_steered = table.entries.steers_any();
@@ -322,6 +322,11 @@ impl Coordinator {
                 // Repeated with each renewal, because the member may have restarted.
                 self.notify_of_move(&name, cx);
             }
+        }
+        if lost.len() < count && !cx.can_serve(&from.name) {
+            // A lease can outlast a verdict. Until its holder is readmitted, the lock neither
+            // passes on nor has a listed endpoint.
+            cx.emit(crate::agreement::Input::Needed(from.name.clone()));
         }
         self.notify_watchers(cx);
         lost

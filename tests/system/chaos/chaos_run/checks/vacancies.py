@@ -53,6 +53,12 @@ def of_holders(one: Disturbance) -> Iterator[Allowance]:
         yield until(one, min(one.all_down + unnoticed, one.last) + one.lock_lease, Role.SUCCESSOR)
 
 
+def of_removed_holders(one: Disturbance) -> Iterator[Allowance]:
+    """docs/locks.md, "Behavior during failures": a holder whose lease outlasts a verdict is listed after its readmission."""
+    if one.kind == "outage" and one.lowest.outage_tolerance < one.last - one.first < one.lock_lease:
+        yield until(one, one.back, Role.HOLDER, {Effect.EMPTY_SERVICE})
+
+
 def of_offers(one: Disturbance) -> Iterator[Allowance]:
     """docs/locks.md, "Behavior during failures". No list shows an offer, so any silent waiter may be the successor."""
     if one.kind in SILENT and not one.is_too_short_for_election:
@@ -106,4 +112,13 @@ def of_observer(one: Disturbance) -> Iterator[Allowance]:
         yield until(one, one.back, Role.VICTIM, {Effect.EMPTY_SERVICE})
 
 
-RULES = [of_holders, of_offers, of_coordinator, of_earlier_handover, of_majority, of_all_successors, of_observer]
+RULES = [
+    of_holders,
+    of_removed_holders,
+    of_offers,
+    of_coordinator,
+    of_earlier_handover,
+    of_majority,
+    of_all_successors,
+    of_observer,
+]
