@@ -369,7 +369,10 @@ impl Recorder {
         self.follow_clock();
         let now = history::millis_of(SystemTime::now());
         let behind = their_time.map_or(0, |theirs| now.wrapping_sub(theirs).cast_signed());
-        let (new, has_replaced) = self.store.import(page, behind);
+        let recent = (self.blind.iter()).map(|(_, end)| end.saturating_add_signed(self.boot));
+        let earlier = self.isolated_before.iter().map(|(_, end)| *end);
+        let returns: Vec<Millis> = recent.chain(earlier).collect();
+        let (new, has_replaced) = self.store.import(page, behind, &returns);
         self.write(new);
         if let Some(file) = self.file.as_mut().filter(|_| has_replaced) {
             file.rewrite(&self.store);

@@ -306,8 +306,8 @@ fn a_crash_on_a_member_that_is_cut_off_reaches_the_others_once() {
         ])
     };
     let (mut voter, mut other) = (seen(), seen());
-    voter.import(&own.reports(0, 10_000), 0);
-    other.import(&voter.export(("n5", &other.coverage()), 0, 10_000), 0);
+    voter.import(&own.reports(0, 10_000), 0, &[]);
+    other.import(&voter.export(("n5", &other.coverage()), 0, 10_000), 0, &[]);
     for store in [voter, other] {
         let found = summaries(&store, Query::default());
         let crashes = found.iter().filter(|of| of.contains("status 5 on n4"));
@@ -482,9 +482,45 @@ fn a_late_suspicion_of_a_paused_member_does_not_hide_that_of_a_voter() {
         lines: lines.iter().map(|line| &**line).collect(),
         ..Page::default()
     };
-    paused.import(&page, 0);
+    paused.import(&page, 0, &[]);
     let found = incidents(&paused, Query::default());
     assert_eq!(found[0].start, format_time(BASE));
+}
+
+#[test]
+fn a_verdict_just_before_the_end_of_a_partition_makes_one_incident() {
+    let of = |ms, kind, by: Option<&str>| {
+        let cause = (kind == "member-unreachable").then_some("verdict");
+        let more = json!({"instance": 1, "incarnation": 1, "by": by, "cause": cause});
+        record(ms, kind, "n2", more)
+    };
+    let voter = store_of([of(0, "member-unreachable", None), death(4000, "n2")]);
+    let lines = voter.lines();
+    let page = Page {
+        lines: lines.iter().map(|line| &**line).collect(),
+        ..Page::default()
+    };
+    let found = |returned: Millis| {
+        let mut own = store_of([of(4900, "member-reachable", Some("n5")), death(4905, "n2")]);
+        own.import(&page, 0, &[BASE + returned]);
+        summaries(&own, Query::default())
+    };
+    assert_eq!(found(4900), summaries(&voter, Query::default()));
+    // An agent that was connected keeps the times of its own clock.
+    assert_eq!(found(3000).len(), 2);
+}
+
+#[test]
+fn a_crash_soon_after_a_graceful_restart_is_an_incident() {
+    let store = store_of([
+        of_member(0, "member-left", "n1", 1),
+        of_member(400, "member-up", "n1", 2),
+        record(3000, "agent-crashed", "n1", json!({"instance": 3, "id": 1})),
+        of_member(3200, "member-up", "n1", 3),
+    ]);
+    let found = incidents(&store, Query::default());
+    let types: Vec<&str> = found.iter().map(|incident| &*incident.what).collect();
+    assert_eq!(types, ["restarted"]);
 }
 
 #[test]

@@ -305,8 +305,12 @@ fn add_crash<'a>(all: &mut Vec<Draft<'a>>, crash: &'a Timed) {
             .episodes
             .iter()
             .filter(|of| of.first.member == crash.member);
+        // If an earlier instance has ended the episode, the crash came afterwards.
+        let is_earlier = |of: &Timed| of.kind == Kind::MemberUp && of.instance < crash.instance;
         let has_ended_it = own.any(|of| {
-            of.first.instance < crash.instance && of.end.is_none_or(|end| end + PAUSE >= crash.at)
+            of.first.instance < crash.instance
+                && of.end.is_none_or(|end| end + PAUSE >= crash.at)
+                && !of.records().any(is_earlier)
         });
         has_ended_it && !draft.is_merged && !draft.is_belief()
     };

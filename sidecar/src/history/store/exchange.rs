@@ -31,9 +31,15 @@ pub(crate) struct Page<'a> {
 }
 
 impl Store {
-    /// Adds the lines of another agent, whose clock is `behind` this one's. Returns those that were
-    /// new, and whether any has replaced a record.
-    pub(crate) fn import(&mut self, page: &Page<'_>, behind: i64) -> (Vec<Line>, bool) {
+    /// Adds the lines of another agent, whose clock is `behind` this one's. `returns` are the times
+    /// at which this agent's isolations ended. Returns the lines that were new, and whether any has
+    /// replaced a record.
+    pub(crate) fn import(
+        &mut self,
+        page: &Page<'_>,
+        behind: i64,
+        returns: &[Millis],
+    ) -> (Vec<Line>, bool) {
         let settled = page.lines.len().saturating_sub(page.recent);
         let parse = |(at, line): (usize, &&str)| {
             let follows_clock = at >= settled;
@@ -53,7 +59,7 @@ impl Store {
         let all: Vec<_> = page.lines.iter().enumerate().filter_map(parse).collect();
         let mut has_replaced = false;
         for (record, time, ..) in &all {
-            has_replaced |= self.remove_late_copy(record, *time);
+            has_replaced |= self.remove_late_copy(record, *time, returns);
         }
         // Similar records of one agent are different events, so they are all checked first.
         let new: Vec<_> = all
@@ -91,11 +97,16 @@ impl Store {
             .map(|(_, time)| *time)
     }
 
-    fn remove_late_copy(&mut self, record: &Record, time: Millis) -> bool {
+    fn remove_late_copy(&mut self, record: &Record, time: Millis, returns: &[Millis]) -> bool {
         let version =
             record::version(record).filter(|_| record.by.is_none() && record.id.is_none());
         let own = version.and_then(|version| self.times_of(version).next());
-        if !own.is_some_and(|own| LATE.contains(&own.saturating_sub(time))) {
+        let is_late = |own: Millis| {
+            // A smaller delay may come from the clocks, unless this agent was just catching up.
+            let was_missed = |end: &Millis| time < *end && own.abs_diff(*end) < *LATE.start();
+            LATE.contains(&own.saturating_sub(time)) || time < own && returns.iter().any(was_missed)
+        };
+        if !own.is_some_and(is_late) {
             return false;
         }
         let is_it = |entry: &Entry| entry.version == version;

@@ -50,7 +50,7 @@ fn an_agent_imports_what_it_missed_once_and_in_pages() {
         while has_more {
             let page = voter.export(("n9", &late.coverage()), after, 1000);
             (after, has_more) = (page.until, page.has_more);
-            (new, pages) = (new + late.import(&page, 0).0.len(), pages + 1);
+            (new, pages) = (new + late.import(&page, 0, &[]).0.len(), pages + 1);
         }
         assert_eq!(new, expected);
         assert!(pages > 2);
@@ -272,6 +272,7 @@ fn a_wrong_clock_on_one_host_duplicates_nothing() {
     let (new, _) = own.import(
         &ahead.export(("n1", &nothing), 0, 10_000),
         -YEAR.cast_signed(),
+        &[],
     );
     assert_eq!(new, store_of([failing(60_000, 3)]).lines());
 }
