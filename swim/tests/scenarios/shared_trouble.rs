@@ -206,6 +206,24 @@ fn agents_that_restart_together_elect_without_waiting_for_a_lease() {
     }
 }
 
+/// The programs on some hosts do not close their lock requests, so those agents stop late.
+#[test]
+fn an_agent_that_waits_for_its_programs_does_not_become_the_only_voter() {
+    for seed in seeds_for_cases(0..60, 20) {
+        let (mut cluster, pids) = agreed(seed, 3 + seed as usize % 5);
+        let count = 1 + seed as usize / 5 % 2;
+        for pid in cluster.dice().sample(&pids, count) {
+            cluster.lock(pid, lock_of(pid)).expect("it is valid");
+        }
+        cluster.run_for(secs(5));
+        let pids = restart(&mut cluster, &pids);
+        for pid in pids {
+            let voters = cluster.node(pid).agreement(cluster.clock(pid)).voters;
+            assert_ne!(voters.len(), 1, "seed {seed}: {voters:?}");
+        }
+    }
+}
+
 /// The successor of the coordinator stops too, and has no quorum that could commit that.
 #[test]
 fn agents_that_restart_together_are_not_reported_as_dead() {

@@ -130,6 +130,18 @@ impl LocalVoter {
         eligible.into_iter().flatten().map(|record| &record.name)
     }
 
+    /// Whether voters have stopped, and so few members remain that this node could become the only
+    /// voter.
+    pub(crate) fn may_become_sole_voter(&self, learner: &Learner, cx: &NodeState<'_>) -> bool {
+        let status = |name: &Name| Some(cx.members.get(name.as_str())?.statement.status);
+        let statuses = || learner.voter_names().filter_map(status);
+        let remaining = statuses().filter(|status| status.is_present()).count();
+        cx.me.voter != VoterId::NEVER
+            && statuses().any(|status| status == Status::Left)
+            && 2 * remaining <= learner.voter_names().count()
+            && self.eligible_members(cx).nth(1).is_none()
+    }
+
     /// Whether leases that this node has granted may be in use.
     pub(crate) fn has_lock_holders(&self, now: Time) -> bool {
         let voting = self.voting.as_ref();

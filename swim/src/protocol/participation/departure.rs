@@ -110,6 +110,15 @@ impl Participation {
         else {
             return;
         };
+        // The coordinator must hear that this member stops too, before it appoints the few others.
+        let is_last = cx
+            .agreed
+            .voter()
+            .may_become_sole_voter(cx.agreed, &cx.around());
+        let needed = match is_last {
+            true => needed.min(SETTLED / 3),
+            false => needed,
+        };
         let waited = cx.now.since(since);
         let may_return = self.departure.retires_until.is_none();
         let may_probe = may_return && waited < cx.config.leave_timeout / 2;

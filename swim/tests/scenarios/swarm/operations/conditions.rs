@@ -95,29 +95,29 @@ impl Run {
     fn restart_together(&mut self, dice: &mut Dice) {
         let all = self.running();
         let count = dice.number(2..2 * all.len()).min(all.len());
-        let (began, spread) = (
-            self.cluster.now(),
-            *dice.pick(&[ms(1), ms(30), ms(300), ms(900)]),
-        );
+        let spread = *dice.pick(&[ms(1), ms(30), ms(300), ms(900)]);
         let hosts = dice.sample(&all, count).into_iter();
         let mut due: Vec<_> = hosts
-            .map(|at| {
-                (
-                    at,
-                    began + dice.duration(&(ms(0)..spread)),
-                    dice.number(0..30),
-                )
-            })
+            .map(|at| (at, dice.duration(&(ms(0)..spread)), dice.number(0..30)))
             .collect();
         self.log(format_args!(
             "restart {due:?} together, coordinator {:?}",
             self.leader()
         ));
+        let is_at_once = count == all.len() && spread <= ms(30) && self.stalls.is_none();
+        if is_at_once {
+            // This program never closes its request, so its agent waits for it.
+            let pid = self.hosts[*dice.pick(&all)].pid;
+            let lock = crate::jobs::lock_of(pid);
+            self.cluster.lock(pid, lock).expect("it is valid");
+            self.run(secs(1));
+        }
+        let began = self.cluster.now();
         while !due.is_empty() {
             assert!(self.cluster.now() < began + secs(6), "the agents exit");
             due.retain_mut(|(at, stops, ticks)| {
                 let pid = self.hosts[*at].pid;
-                if !self.is_stalled(*at) && *stops <= self.cluster.now() {
+                if !self.is_stalled(*at) && began + *stops <= self.cluster.now() {
                     *stops += HOUR;
                     self.cluster.leave(pid);
                 } else if !self.cluster.up().contains(&pid) {
@@ -130,6 +130,18 @@ impl Run {
                 true
             });
             self.run(super::TICK);
+            for (at, ..) in due.iter().filter(|_| is_at_once) {
+                self.assert_not_sole_voter(*at);
+            }
+        }
+    }
+
+    /// Only a stopping agent would know what was agreed.
+    fn assert_not_sole_voter(&self, at: usize) {
+        let name = self.hosts[at].launch.name.clone();
+        for pid in self.cluster.up() {
+            let agreement = self.cluster.node(pid).agreement(self.cluster.clock(pid));
+            assert_ne!(agreement.voters, std::slice::from_ref(&name), "it stops");
         }
     }
 }
