@@ -472,8 +472,10 @@ CASES = {
         ([*SERVING, listed(11)], [KILLED], []),
         ([*SERVING, listed(11)], [KILLED], [fault("kill", 1, "h3")]),
         ([listed(11), listed(60)], [fault("programs", 50, *HOSTS)], [fault("programs", 50, "h2")]),
-        ([*SERVING, listed(11), listed(20)], [fault("outage", 3, "h2")], [fault("outage", 6, "h2")]),
-        ([*SERVING, listed(11), fault("outage", 3, "h2")], [listed(20)], [listed(43)]),
+        ([*SERVING, listed(11), listed(20), dead(12)], [fault("outage", 3, "h2")], [fault("outage", 6, "h2")]),
+        ([*SERVING, listed(11), listed(20), fault("outage", 3, "h2")], [dead(12)], []),
+        ([*SERVING, listed(11), listed(20), fault("outage", 3, "h2"), dead(12)], [up(19, "h2/2")], [up(14, "h2/2")]),
+        ([*SERVING, listed(11), fault("outage", 3, "h2"), dead(12)], [listed(20)], [listed(43)]),
     ],
     "unexplained lost quorum": [
         ([event(13, type="quorum-lost"), *restart("h2")], restart("h3", began=11), restart("h3", began=11.7)),

@@ -66,6 +66,8 @@ class Disturbance:
     coordinated: float | None = None
     # Whether the coordinator may still have been waiting for the leases of its predecessor.
     follows_election: bool = False
+    # Those of its hosts that were declared dead, and when each was admitted again.
+    readmissions: dict[str, float] = field(default_factory=dict)
     # The disturbances that were still in effect at its start.
     earlier: list["Disturbance"] = field(default_factory=list)
     # Those whose hosts may still have had leases from before.
@@ -192,11 +194,25 @@ def coordinated(one: Disturbance, elected: list[Entry]) -> float | None:
     return max(times, default=one.first if one.hosts.intersection(possible) else None)
 
 
+def readmissions(one: Disturbance, events: list[Entry]) -> dict[str, float]:
+    found: dict[str, float] = {}
+    for event in events:
+        if event["t"] < one.first or event["type"] not in ("member-dead", "member-up"):
+            continue
+        host = host_of(event["subject"])
+        if event["type"] == "member-dead" and host in one.hosts and event["t"] <= one.last + RETURN:
+            found.setdefault(host, math.inf)
+        elif event["type"] == "member-up" and host in found:
+            found[host] = min(found[host], event["t"])
+    return found
+
+
 def disturbances(history: list[Entry]) -> list[Disturbance]:
     """In the order of their starts."""
     timeline, exits, found = Timeline(history), having("exited", history), list[Disturbance]()
     starts, readiness, elected = having("settings", history), having("ready", history), elections(history)
     conditions = next(iter(having("conditions", history)), {"sync": 0, "round_trip": 0, "stall": 0})
+    events = having("event", history)
     hosts = sorted({entry["host"] for entry in history})
     everywhere = {"kind": "pause-host", "hosts": hosts, "members": hosts, "coordinator": None, "voters": [], "candidates": []}
     entries = having("disturbance", history) + [entry | everywhere for entry in having("starved", history)]
@@ -210,6 +226,7 @@ def disturbances(history: list[Entry]) -> list[Disturbance]:
         new.recent = [one for one in found if one.all_down + one.lock_lease > new.first]
         new.downtime, new.coordinated = downtime(new, exits, starts), coordinated(new, elected)
         new.ready = max((next_time(readiness, host, new.last) for host in new.hosts), default=math.inf)
+        new.readmissions = readmissions(new, events)
         new.follows_election = any(new.first - new.failover <= one["t"] <= new.first for one in elected)
         found.append(new)
     return found

@@ -55,8 +55,10 @@ def of_holders(one: Disturbance) -> Iterator[Allowance]:
 
 def of_removed_holders(one: Disturbance) -> Iterator[Allowance]:
     """docs/locks.md, "Behavior during failures": a holder whose lease outlasts a verdict is listed after its readmission."""
-    if one.kind == "outage" and one.lowest.outage_tolerance < one.last - one.first < one.lock_lease:
-        yield until(one, one.back, Role.HOLDER, {Effect.EMPTY_SERVICE})
+    if one.kind == "outage" and one.last - one.first < one.lock_lease:
+        for host, readmitted in one.readmissions.items():
+            last = min(readmitted + RETURN, one.back)
+            yield Allowance({Effect.EMPTY_SERVICE}, {host}, one.first, last, Role.HOLDER)
 
 
 def of_offers(one: Disturbance) -> Iterator[Allowance]:
