@@ -125,8 +125,9 @@ step_install() {
     for crate in muster-swim muster-client muster-cluster; do
         sed -i "s|^cargo install|& --config profile.ffi.package.$crate.opt-level=0|" "$into.sh"
     done
-    URL=file://$(make_repository) bash -e "$into.sh" && "$into/bin/muster" --version &&
-        cargo publish --workspace --dry-run --allow-dirty --locked
+    URL=file://$(make_repository) bash -e "$into.sh" && "$into/bin/muster" --version || return
+    # The packaged crates lack the workspace's profiles, so their binary must not replace the one that later steps test.
+    cargo publish --workspace --dry-run --allow-dirty --locked --target-dir "$into/published"
 }
 
 OLDEST_RUST=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
