@@ -10,6 +10,8 @@ pub(super) const PROFILE: Field<Profile> = Field::new(1);
 pub(super) const SUMMARY: Field<Summary> = Field::new(2);
 /// An earlier instance that has left, although it may still be in the view (design: Restarts).
 const DEPARTURE: Field<Instance> = Field::new(3);
+/// The member is stopping, but has not sent its leave message yet (design: Voters).
+const STOPPING: Field<bool> = Field::new(4);
 
 /// All fields as their member encoded them, and the values of those that this release knows.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -34,6 +36,10 @@ impl Tags {
 
     pub(crate) fn departure(&self) -> Option<Instance> {
         self.fields()?.get(DEPARTURE)
+    }
+
+    pub(crate) fn is_stopping(&self) -> bool {
+        self.fields().and_then(|of| of.get(STOPPING)) == Some(true)
     }
 
     pub(crate) fn with_fields(&self, encoded: Fields) -> Tags {
@@ -69,6 +75,14 @@ impl Tags {
             self.fields()
                 .unwrap_or(&Fields::default())
                 .with(DEPARTURE, departure),
+        )
+    }
+
+    pub(crate) fn with_stopping(&self, is_stopping: bool) -> Tags {
+        self.with_fields(
+            self.fields()
+                .unwrap_or(&Fields::default())
+                .with(STOPPING, is_stopping.then_some(&true)),
         )
     }
 

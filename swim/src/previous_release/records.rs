@@ -118,7 +118,7 @@ impl Tags {
     /// Omits the fields for which there is no room at this version.
     pub(crate) fn fitted_to(mut self, version: u8) -> Tags {
         if version == limits::OLDEST_PROTOCOL {
-            self = self.with_departure(None);
+            self = self.with_departure(None).with_stopping(false);
             if self.check_room_for_summary().is_err() {
                 self = self.with_summary(None);
             }

@@ -73,6 +73,8 @@ pub(crate) enum ToMembership {
     Supersede(Instance),
     /// Another process has this member's name.
     NameTaken(SocketAddr, Instance),
+    /// Publish that this member is stopping.
+    AnnounceStop,
     /// Mark this member as left.
     Leave,
     /// Unlist this member's endpoints, because it leaves permanently.

@@ -208,19 +208,48 @@ fn agents_that_restart_together_elect_without_waiting_for_a_lease() {
 
 /// The programs on some hosts do not close their lock requests, so those agents stop late.
 #[test]
-fn an_agent_that_waits_for_its_programs_does_not_become_the_only_voter() {
-    for seed in seeds_for_cases(0..60, 20) {
+fn agents_that_wait_for_their_programs_do_not_inherit_the_votes() {
+    for seed in seeds_for_cases(0..120, 30) {
         let (mut cluster, pids) = agreed(seed, 3 + seed as usize % 5);
-        let count = 1 + seed as usize / 5 % 2;
+        let count = 1 + seed as usize / 5 % 3;
         for pid in cluster.dice().sample(&pids, count) {
             cluster.lock(pid, lock_of(pid)).expect("it is valid");
         }
         cluster.run_for(secs(5));
-        let pids = restart(&mut cluster, &pids);
-        for pid in pids {
-            let voters = cluster.node(pid).agreement(cluster.clock(pid)).voters;
-            assert_ne!(voters.len(), 1, "seed {seed}: {voters:?}");
+        let voters_of = |cluster: &Cluster, pid: Pid| {
+            let mut voters = cluster.node(pid).agreement(cluster.clock(pid)).voters;
+            voters.sort();
+            voters
+        };
+        let before = voters_of(&cluster, pids[0]);
+        for pid in restart(&mut cluster, &pids) {
+            let after = voters_of(&cluster, pid);
+            // A coordinator that stops early may hand its slot to a spare, while the quorum lasts.
+            assert!(after.is_empty() || after.len() == before.len(), "{after:?}");
         }
+    }
+}
+
+#[test]
+fn a_lock_passes_promptly_to_the_only_agent_that_stays() {
+    for seed in seeds_for_cases(0..20, 5) {
+        let (mut cluster, mut pids) = agreed(seed, 5);
+        pids.rotate_left(seed as usize % 5);
+        let (holder, waiter) = (pids[0], pids[1]);
+        let held = cluster.lock(holder, lock_of(holder)).expect("it is valid");
+        cluster.run_for(secs(5));
+        cluster.lock(waiter, lock_of(holder)).expect("it is valid");
+        cluster.run_for(secs(1));
+        for pid in pids.iter().filter(|pid| **pid != waiter) {
+            cluster.leave(*pid);
+        }
+        cluster.run_for(ms(500));
+        assert!(cluster.up().contains(&holder), "it waits for its program");
+        cluster.unlock(holder, held);
+        cluster.run_for(secs(1));
+        let news = cluster.take_lock_news(waiter);
+        let is_held = |news: &LockUpdate| matches!(news, LockUpdate::Held { .. });
+        assert!(news.iter().any(|of| is_held(&of.2)), "{news:?}");
     }
 }
 

@@ -130,16 +130,25 @@ impl LocalVoter {
         eligible.into_iter().flatten().map(|record| &record.name)
     }
 
-    /// Whether voters have stopped, and so few members remain that this node could become the only
-    /// voter.
-    pub(crate) fn may_become_sole_voter(&self, learner: &Learner, cx: &NodeState<'_>) -> bool {
-        let status = |name: &Name| Some(cx.members.get(name.as_str())?.statement.status);
-        let statuses = || learner.voter_names().filter_map(status);
-        let remaining = statuses().filter(|status| status.is_present()).count();
-        cx.me.voter != VoterId::NEVER
-            && statuses().any(|status| status == Status::Left)
-            && 2 * remaining <= learner.voter_names().count()
-            && self.eligible_members(cx).nth(1).is_none()
+    /// Whether a voter has stopped, so that the coordinator may choose new ones, and this node
+    /// could be among them.
+    pub(crate) fn may_be_chosen_next(&self, learner: &Learner, cx: &NodeState<'_>) -> bool {
+        let has_left = |name: &Name| {
+            let member = cx.members.get(name.as_str());
+            member.is_some_and(|of| of.statement.status == Status::Left)
+        };
+        cx.me.voter != VoterId::NEVER && learner.voter_names().any(has_left)
+    }
+
+    /// Whether every other member that could vote has announced that it is stopping. One that has
+    /// come back `since` is too new to be chosen.
+    pub(crate) fn do_all_others_stop(&self, since: Time, cx: &NodeState<'_>) -> bool {
+        let is_new = |name: &Name| {
+            let member = cx.members.get(name.as_str());
+            member.is_some_and(|of| of.statement.status == Status::Alive && of.since > since)
+        };
+        self.eligible_members(cx)
+            .all(|record| record.tags.is_stopping() || is_new(&record.name))
     }
 
     /// Whether leases that this node has granted may be in use.

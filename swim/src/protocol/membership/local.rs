@@ -66,6 +66,16 @@ impl Membership {
         self.refresh_profile(cx);
     }
 
+    /// The leave message says more, so it need not wait until this has spread.
+    pub(super) fn announce_stop(&mut self, cx: &mut Context<'_>) {
+        let tags = self.fit(&self.me.tags.with_stopping(true), cx);
+        if self.stays(cx) && self.me.tags != tags {
+            self.me.tags = tags;
+            self.publish(self.me.incarnation.next(), cx);
+            spread(&self.me.name, Priority::Urgent, cx);
+        }
+    }
+
     /// Publishes the record's fields, if they have changed.
     pub(crate) fn refresh_profile(&mut self, cx: &mut Context<'_>) {
         self.restore_summary(cx);

@@ -153,6 +153,7 @@ impl Membership {
             ToMembership::NameTaken(addr, instance) => self.on_name_taken(addr, instance, cx),
             ToMembership::Leave => self.leave(cx),
             ToMembership::Holds(token, is_held) => self.set_held(token, is_held, cx),
+            ToMembership::AnnounceStop => self.announce_stop(cx),
             ToMembership::Retire => self.unlist_permanently(cx),
             ToMembership::UnrecordedApps(name, instance, apps) => {
                 self.set_unrecorded_apps(name, instance, &apps, cx)

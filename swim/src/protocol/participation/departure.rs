@@ -110,16 +110,12 @@ impl Participation {
         else {
             return;
         };
-        // The coordinator must hear that this member stops too, before it appoints the few others.
-        let is_last = cx
-            .agreed
-            .voter()
-            .may_become_sole_voter(cx.agreed, &cx.around());
-        let needed = match is_last {
+        let waited = cx.now.since(since);
+        let needed = match waited < needed && is_whole_cluster_stopping(since, cx) {
+            // The coordinator must get the leave message before it appoints the remaining members.
             true => needed.min(SETTLED / 3),
             false => needed,
         };
-        let waited = cx.now.since(since);
         let may_return = self.departure.retires_until.is_none();
         let may_probe = may_return && waited < cx.config.leave_timeout / 2;
         let awaits_successor = may_probe && self.probe_successors(cx);
@@ -313,6 +309,17 @@ impl Participation {
         }
         cx.emit(Effect::CheckDrained);
     }
+}
+
+/// Whether a voter has stopped, and nobody stays who could vote. The members that remain can learn
+/// that only from each other, so this one announces its own stop.
+fn is_whole_cluster_stopping(since: Time, cx: &mut Context<'_>) -> bool {
+    let voter = cx.agreed.voter();
+    if !voter.may_be_chosen_next(cx.agreed, &cx.around()) {
+        return false;
+    }
+    cx.emit(ToMembership::AnnounceStop);
+    voter.do_all_others_stop(since, &cx.around())
 }
 
 fn instance_of(name: &Name, cx: &Context<'_>) -> Option<Instance> {

@@ -110,6 +110,17 @@ pub(super) fn samples() -> Vec<(String, Frame)> {
             },
         ),
         (
+            "pull-stopping",
+            Frame::Pull {
+                cluster: name("muster"),
+                record: Record {
+                    tags: Tags::default().with_stopping(true),
+                    ..golden::record_ipv4()
+                },
+                buckets: vec![0],
+            },
+        ),
+        (
             "pull-fields",
             Frame::Pull {
                 cluster: name("muster"),

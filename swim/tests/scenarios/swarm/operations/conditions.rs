@@ -106,10 +106,13 @@ impl Run {
         ));
         let is_at_once = count == all.len() && spread <= ms(30) && self.stalls.is_none();
         if is_at_once {
-            // This program never closes its request, so its agent waits for it.
-            let pid = self.hosts[*dice.pick(&all)].pid;
-            let lock = crate::jobs::lock_of(pid);
-            self.cluster.lock(pid, lock).expect("it is valid");
+            // These programs never close their requests, so their agents wait for them.
+            let stuck = dice.number(1..4);
+            for at in dice.sample(&all, stuck) {
+                let pid = self.hosts[at].pid;
+                let lock = crate::jobs::lock_of(pid);
+                self.cluster.lock(pid, lock).expect("it is valid");
+            }
             self.run(secs(1));
         }
         let began = self.cluster.now();
@@ -225,5 +228,7 @@ fn shared_conditions_do_no_harm() {
     seeds(4_000..4_040)
         .into_iter()
         .chain([63, 600, 1483, 1971])
+        // A non-voter is back before the last agent has stopped.
+        .chain([756, 1380])
         .for_each(run);
 }
