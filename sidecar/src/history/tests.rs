@@ -523,6 +523,37 @@ fn a_crash_soon_after_a_graceful_restart_is_an_incident() {
     assert_eq!(types, ["restarted"]);
 }
 
+/// A member restarts gracefully, and then leaves. An agent that was cut off hears of both at once.
+#[test]
+fn a_late_record_of_an_earlier_instance_joins_the_absence_of_that_instance() {
+    let hint = |ms, instance: u64, cause: &str| {
+        let more = json!({"instance": instance, "incarnation": 1, "cause": cause});
+        record(ms, "member-unreachable", "n1", more)
+    };
+    let late_verdict = store_of([
+        hint(9000, 1, "superseded"),
+        hint(9001, 2, "goodbye"),
+        of_member(9005, "member-left", "n1", 1),
+        of_member(9006, "member-left", "n1", 2),
+    ]);
+    let late_hint = store_of([
+        of_member(0, "member-left", "n1", 1),
+        of_member(400, "member-up", "n1", 2),
+        of_member(4000, "member-left", "n1", 2),
+        hint(9000, 1, "superseded"),
+    ]);
+    let crash = store_of([
+        hint(9000, 1, "superseded"),
+        hint(9001, 2, "goodbye"),
+        of_member(9006, "member-left", "n1", 2),
+    ]);
+    let crashes = [late_verdict, late_hint, crash].map(|store| {
+        let found = incidents(&store, Query::default());
+        found.iter().filter(|of| of.what == "restarted").count()
+    });
+    assert_eq!(crashes, [0, 0, 1]);
+}
+
 #[test]
 fn a_leader_whose_end_is_reported_after_its_successor_serves_is_replaced() {
     let of = |ms, kind, member, mut more: Value| {

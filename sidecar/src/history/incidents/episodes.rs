@@ -132,8 +132,19 @@ fn state_after(record: &Timed) -> Option<State> {
 pub(super) fn find<'a>(records: &'a [Timed], down: &BTreeSet<String>) -> Vec<Episode<'a>> {
     let mut episodes: Vec<Episode<'_>> = Vec::new();
     let mut latest: BTreeMap<&str, usize> = BTreeMap::new();
+    let mut of_instance: BTreeMap<(&str, Option<u64>), usize> = BTreeMap::new();
     let mut starts = Vec::new();
     for record in records {
+        // News of an instance can arrive after its successor has joined, or is absent too.
+        if let Some(state) = state_after(record)
+            && let Some(at) = of_instance.get(&(&*record.member, record.instance))
+            && let episode = &mut episodes[*at]
+            && (episode.end.is_none() || episode.is_over)
+        {
+            episode.add(record, state);
+            episode.later.push(record);
+            continue;
+        }
         let episode = latest.get(&*record.member).map(|at| &mut episodes[*at]);
         match (state_after(record), episode) {
             (None, Some(episode)) if ends_with_member(record) => episode.later.push(record),
@@ -152,14 +163,6 @@ pub(super) fn find<'a>(records: &'a [Timed], down: &BTreeSet<String>) -> Vec<Epi
                     record.is_taken.set(true);
                 }
             }
-            // The verdict on an instance can arrive after its successor has joined.
-            (Some(state), Some(episode))
-                if record.instance == episode.first.instance
-                    && (episode.end.is_none() || episode.is_over) =>
-            {
-                episode.add(record, state);
-                episode.later.push(record);
-            }
             (Some(state), earlier) => {
                 if let Some(earlier) = earlier {
                     earlier.end.get_or_insert(record.at);
@@ -175,6 +178,7 @@ pub(super) fn find<'a>(records: &'a [Timed], down: &BTreeSet<String>) -> Vec<Epi
                 };
                 episode.add(record, state);
                 latest.insert(&record.member, episodes.len());
+                of_instance.insert((&record.member, record.instance), episodes.len());
                 episodes.push(episode);
             }
         }
