@@ -7,8 +7,8 @@ use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use muster_swim::{
-    AppHealth, AppState, EventKind, Instance, Listing, Name, Node, ProtocolSettings, Time,
-    UnreachableCause,
+    AppHealth, AppState, EventKind, Incarnation, Instance, Listing, MemberInfo, Name, Node,
+    ProtocolSettings, Time, UnreachableCause,
 };
 
 use self::app_services::AppServices;
@@ -57,6 +57,8 @@ pub(crate) struct Recorder {
     origin: Instance,
     /// When this member was first admitted.
     admitted: Option<Time>,
+    /// While it joins: the version of each member's record that it has found first.
+    found: BTreeMap<Name, (Instance, Incarnation)>,
     /// The members whose last record is a hint of trouble.
     troubled: BTreeSet<Name>,
     /// The members whose instance has ended lately, with that time.
@@ -91,6 +93,7 @@ impl Recorder {
             file: None,
             origin,
             admitted: None,
+            found: BTreeMap::new(),
             troubled: BTreeSet::new(),
             ended: VecDeque::new(),
             services: AppServices::default(),
@@ -318,6 +321,11 @@ impl Recorder {
         let is_older = member.instance < self.origin;
         let is_recent = |time: Time| event.time.since(time) < CATCH_UP;
         let is_joining = self.admitted.is_none_or(is_recent);
+        if !is_joining {
+            self.found.clear();
+        }
+        let is_as_found =
+            is_older && is_joining && self.is_first_version(member) && is_recent(member.since);
         match event.kind {
             EventKind::Up if member.is_self => {
                 self.admitted.get_or_insert(event.time);
@@ -331,7 +339,7 @@ impl Recorder {
             EventKind::Updated
             | EventKind::AppUp { .. }
             | EventKind::AppDown { .. }
-            | EventKind::AppHealth { .. } => !(is_older && is_joining && is_recent(member.since)),
+            | EventKind::AppHealth { .. } => !is_as_found,
             EventKind::Reachable => self.troubled.remove(&member.name),
             // Until its admission, an agent replays the marks since its stored view.
             EventKind::Degraded { .. }
@@ -357,6 +365,16 @@ impl Recorder {
             | EventKind::SelfRemoved { .. }
             | EventKind::SelfReadmitted => true,
         }
+    }
+
+    /// Whether a member's record is the first that this agent has seen of that instance.
+    fn is_first_version(&mut self, member: &MemberInfo) -> bool {
+        let version = (member.instance, member.incarnation);
+        let first = self.found.entry(member.name.clone()).or_insert(version);
+        if first.0 != member.instance {
+            *first = version;
+        }
+        *first == version
     }
 
     pub(super) fn add(&mut self, record: &Record) {

@@ -105,3 +105,27 @@ fn marks_that_are_replayed_before_the_admission_are_not_recorded() {
             .all(|mark| recorder.is_worth_keeping(&event(mark)))
     );
 }
+
+#[test]
+fn a_change_of_a_member_that_a_starting_agent_has_just_found_is_recorded() {
+    let mut cluster = Cluster::new(1, Options::default());
+    let pid = cluster.launch(Launch::numbered(0));
+    let other = cluster.node(pid).me();
+    let mut recorder = Recorder::new(Instance(other.instance.0 + 1));
+    let mut keeps = |kind: EventKind, incarnation| {
+        recorder.is_worth_keeping(&muster_swim::Event {
+            time: other.since,
+            member: MemberInfo {
+                is_self: false,
+                incarnation: Incarnation(incarnation),
+                ..other.clone()
+            },
+            kind,
+            view: muster_swim::View(1),
+            epoch: muster_swim::Epoch(1),
+        })
+    };
+    assert!(!keeps(EventKind::Reachable, 2));
+    assert!(!keeps(EventKind::Updated, 2));
+    assert!(keeps(EventKind::Updated, 3));
+}
