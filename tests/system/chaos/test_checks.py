@@ -460,6 +460,8 @@ CASES = {
         ([fault("programs", 30, "h2", candidates=["h2"])], vacant(10, 40), vacant(10, 40, "muster lock")),
         ([], vacant(10, 11), vacant(10, 14)),
         ([fault("power-off", 60, "h2")], vacant(10, 15), vacant(10, 40)),
+        (vacant(13, 18), [fault("outage", 9, "h2", can_send=True)], [fault("outage", 9, "h2")]),
+        ([fault("outage", 20, "h2", can_send=True)], vacant(13, 18), vacant(13, 23)),
         (vacant(10, 60), [fault("power-off", 50, "h2", "h3")], [fault("power-off", 50, "h2")]),
     ],
     "unexplained unowned shard": [
