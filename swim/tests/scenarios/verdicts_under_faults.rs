@@ -252,6 +252,32 @@ fn a_minute_of_packet_loss_removes_nobody() {
 
 /// This must work in an idle cluster too, so that a failed disk is found before it is needed.
 #[test]
+fn a_member_that_loses_most_of_its_packets_is_degraded_and_removed_if_that_worsens() {
+    for seed in seeds(0..20) {
+        let (mut cluster, pids) = agreed(seed, 30);
+        let since = cluster.now();
+        let lossy = pids[20];
+        let (host, others) = (cluster.host(lossy), all_but(&pids, &[lossy]));
+        let all_see = |states: &'static [State]| {
+            let others = &others;
+            move |cluster: &Cluster| {
+                let mut states = states.iter();
+                states.any(|state| all_see_state(cluster, others, &[lossy], *state))
+            }
+        };
+        cluster.network().lose(host, 0.0, 0.8);
+        let marked = all_see(&[State::Degraded, State::Unreachable]);
+        must(&mut cluster, secs(30), "the member is marked", marked);
+        cluster.network().lose(host, 0.0, 0.95);
+        let removed = all_see(&[State::Dead]);
+        must(&mut cluster, secs(60), "the member is removed", removed);
+        for at in &others {
+            assert_eq!(removals(&cluster, *at, &others, since), 0);
+        }
+    }
+}
+
+#[test]
 fn a_voter_whose_disk_is_full_or_hangs_is_replaced_and_stays_a_member() {
     for seed in seeds_for_cases(0..10, 3) {
         let (mut cluster, pids) = agreed(seed, 6);
