@@ -36,14 +36,15 @@ pub(super) fn run(args: &SimulateArgs, experiment: &Experiment) -> Result<(), Fa
         }
     }
     let outcomes = run_cells(args, experiment, &cells)?;
-    if let Some(path) = &args.svg {
-        draw(path, &cells, &outcomes)?;
-    }
     let pairs = cells.iter().zip(&outcomes);
     let results: Vec<CellResult<'_>> = pairs
         .map(|(cell, outcome)| CellResult { cell, outcome })
         .collect();
-    print(args.output, &experiment.report(&results))
+    let report = experiment.report(&results);
+    if let Some(path) = &args.svg {
+        draw(path, experiment.name, &report.title, &cells, &outcomes)?;
+    }
+    print(args.output, &report)
 }
 
 fn run_cells(
@@ -80,7 +81,13 @@ fn first_of_rows(cells: &[Cell]) -> Vec<usize> {
 }
 
 /// Writes an SVG report that compares the first row with the last.
-fn draw(path: &std::path::Path, cells: &[Cell], outcomes: &[Outcome]) -> Result<(), Failure> {
+fn draw(
+    path: &std::path::Path,
+    name: &str,
+    title: &str,
+    cells: &[Cell],
+    outcomes: &[Outcome],
+) -> Result<(), Failure> {
     let begins = first_of_rows(cells);
     let ends = begins.iter().skip(1).copied().chain([cells.len()]);
     let rows: Vec<(usize, usize)> = begins.iter().copied().zip(ends).collect();
@@ -113,8 +120,10 @@ fn draw(path: &std::path::Path, cells: &[Cell], outcomes: &[Outcome]) -> Result<
         return Ok(());
     };
     let seeds: Vec<u64> = cells[*begin..*end].iter().map(|cell| cell.seed).collect();
+    let mut scenario = cells[*begin].scenario.clone();
+    (scenario.name, scenario.about) = (name.to_owned(), title.to_owned());
     let results = Results {
-        scenario: &cells[*begin].scenario,
+        scenario: &scenario,
         seeds: &seeds,
         columns: &columns,
     };

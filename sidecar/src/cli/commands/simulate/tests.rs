@@ -95,3 +95,16 @@ fn exit_status_distinguishes_usage_errors_from_violations() {
         assert_eq!(error.exit_code(), code, "{error:?}");
     }
 }
+
+#[test]
+fn the_chart_of_an_experiment_is_headed_with_that_experiment() {
+    let folder = tempfile::tempdir().expect("a temporary directory");
+    let path = folder.path().join("e6.svg");
+    let mut args = args("e6 --reduced --repetitions 1 --row killed");
+    args.svg = Some(path.clone());
+    run(&args).expect("the experiment runs");
+    let chart = std::fs::read_to_string(path).expect("the chart exists");
+    assert!(chart.contains("e6: 60 members"), "{chart}");
+    assert!(chart.contains("10 of 60 members crash at once"), "{chart}");
+    assert!(!chart.contains("no faults"), "{chart}");
+}
