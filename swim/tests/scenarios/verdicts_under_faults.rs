@@ -250,7 +250,6 @@ fn a_minute_of_packet_loss_removes_nobody() {
     }
 }
 
-/// This must work in an idle cluster too, so that a failed disk is found before it is needed.
 #[test]
 fn a_member_that_loses_most_of_its_packets_is_degraded_and_removed_if_that_worsens() {
     for seed in seeds(0..20) {
@@ -277,6 +276,7 @@ fn a_member_that_loses_most_of_its_packets_is_degraded_and_removed_if_that_worse
     }
 }
 
+/// This must work in an idle cluster too, so that a failed disk is found before it is needed.
 #[test]
 fn a_voter_whose_disk_is_full_or_hangs_is_replaced_and_stays_a_member() {
     for seed in seeds_for_cases(0..10, 3) {
