@@ -31,3 +31,7 @@ mod v17fd188c {
 mod v325d1d3a {
     include!("releases/325d1d3a/rust.txt");
 }
+
+mod e04efb30 {
+    include!("releases/e04efb30/rust.txt");
+}

@@ -146,6 +146,7 @@ fn damage_to_any_byte_loses_only_the_record_that_has_it() {
 fn the_file_of_an_earlier_release_opens_whole() {
     assert_opens_whole("../tests/compat/releases/17fd188c/history.log");
     assert_opens_whole("../tests/compat/releases/325d1d3a/history.log");
+    assert_opens_whole("../tests/compat/releases/e04efb30/history.log");
 }
 
 fn assert_opens_whole(path: &str) {
