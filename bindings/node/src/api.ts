@@ -296,10 +296,7 @@ export interface Counts {
 export interface Downgrade {
   /** The cluster version. */
   cluster_version: number;
-  /**
-   * Whether the version is kept from rising. If not, the coordinator runs the previous release, and
-   * there was nothing to prepare.
-   */
+  /** Whether the version is kept from rising. Only an agent of release 0.6 can return `false`. */
   held: boolean;
   /**
    * The members that are dead or have left, sorted. Their data directories keep their format until
@@ -1703,7 +1700,7 @@ export interface Status {
   /** The class of access of the client that sent `GET /v1/status`: `read`, `app` or `admin`. */
   access?: string;
   /**
-   * The protocol version that the cluster uses: 7 for release 0.5, and 8 for 0.6. Absent until the
+   * The protocol version that the cluster uses: 8 for release 0.6, and 9 for 0.7. Absent until the
    * member has joined a cluster, and before release 0.6.
    */
   cluster_version?: number;

@@ -953,8 +953,7 @@ paths:
           schema: *name
         priority:
           description: >-
-            The waiter with the highest priority is next. It never displaces a holder. The default is 0, and any other
-            value requires voters of release 0.5.
+            The waiter with the highest priority is next. It never displaces a holder. The default is 0.
           schema: { type: integer, minimum: -1000, maximum: 1000 }
         ineligible:
           description: >-
@@ -1163,7 +1162,7 @@ paths:
       summary: Ask whether the holder may start its cron job.
       description: >-
         The voters commit the run before the response is `start`. Keep reading the lock's lines meanwhile. The request
-        can be repeated with the same token. It requires cluster version 8.
+        can be repeated with the same token.
       query:
         token:
           description: The holder's fencing token.
@@ -1699,16 +1698,13 @@ errors:
       anyway. Or the member is the coordinator, which cannot remove itself even with `force` (`is-coordinator`). Make it
       leave, or stop it.
     SettingsRefused: A settings file, service file or key file has an error, and nothing was changed (`settings-refused`).
-    DowngradeRefused: >-
-      The previous release cannot hold the state of the members that `detail` names, or another
-      client has cancelled the downgrade (`downgrade-refused`).
+    DowngradeRefused: Another client has cancelled the downgrade (`downgrade-refused`).
     NotRecovered: >-
       The quorum was not restored, and nothing was changed: `no-history`, `quorum-held`, `no-such-survivor`,
       `unnamed-survivor`, `behind` or `non-voting`.
     AppRefused: >-
       An app with this name is already attached (`app-attached`), or this member's apps would exceed the limit on their
-      number or size (`apps-full`), or its tags leave no room for a service at cluster version 7
-      (`tags-full`).
+      number or size (`apps-full`).
     NoWaiter: >-
       The lock has no such waiter, or only on a drained member (`no-waiter`). Or its holder has just changed
       (`stale-token`).

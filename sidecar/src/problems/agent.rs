@@ -83,25 +83,34 @@ pub(crate) fn of_agent(report: &StatusReport, unready: Option<&str>) -> Vec<Open
 }
 
 pub(crate) fn unsupported_advice(peer: &UnsupportedPeer) -> &'static str {
-    if peer.is_previous_release {
-        return "a peer of release 0.5 cannot join at this cluster version: upgrade it, or run \
-                `muster downgrade`";
+    match (peer.is_previous_release, peer.cluster_must_rise) {
+        (true, true) => {
+            "the cluster is still at version 7, and must rise to 8 before an agent of 0.7 can \
+             join: `muster status` on a member of 0.6 shows what holds it back. Until then, this \
+             host can run 0.6 again"
+        }
+        (true, false) => {
+            "a peer of release 0.6 cannot join at this cluster version: upgrade it, or run \
+             `muster downgrade`"
+        }
+        (false, _) => {
+            "upgrade a peer older than 0.6 to the cluster's release. If the cluster runs a release \
+             before 0.6, return to that here, and upgrade by one release at a time"
+        }
     }
-    "upgrade a peer older than 0.5 to the cluster's release. If the cluster runs a release before \
-     0.5, return to that here, and upgrade by one release at a time"
 }
 
 /// The peers that this agent refuses for their release.
 pub(crate) fn of_unsupported(peers: &[UnsupportedPeer]) -> Option<OpenProblem> {
     let describe = |peer: &UnsupportedPeer| {
-        let age = if peer.is_previous_release {
-            ""
-        } else {
-            "before "
+        let release = match (peer.is_previous_release, peer.cluster_must_rise) {
+            (true, true) => "0.6 at cluster version 7",
+            (true, false) => "0.6",
+            (false, _) => "before 0.6",
         };
         match &peer.name {
-            Some(name) => format!("{name} at {} ({age}0.5)", peer.host),
-            None => format!("{} ({age}0.5)", peer.host),
+            Some(name) => format!("{name} at {} ({release})", peer.host),
+            None => format!("{} ({release})", peer.host),
         }
     };
     let all: Vec<String> = peers.iter().map(describe).collect();
@@ -124,14 +133,6 @@ pub(crate) fn of_client_limit(limit: &str, text: String) -> OpenProblem {
     let mut sentence = Sentence::default();
     sentence.text(text);
     problem("client-limit", Some(limit), sentence, advice)
-}
-
-pub(crate) fn of_unpublished_services() -> OpenProblem {
-    let text = "this member's services are not published, because its tags leave no room for them \
-                at cluster version 7";
-    let advice = "reduce its tags to 63, and to 924 bytes in total, or let the cluster version \
-                  rise; `muster status` shows what holds it back";
-    plain("services-unpublished", text.to_owned(), advice)
 }
 
 fn of_membership(report: &StatusReport, unready: Option<&str>) -> Option<OpenProblem> {

@@ -14,9 +14,9 @@ use muster_client::shapes::{OpenProblem, OpenProblems};
 
 pub(crate) use self::agent::{
     SLOW_DISK_ADVICE, describe_membership, describe_slow_disk, of_agent, of_client_limit,
-    of_members, of_unpublished_services, of_unsupported, unsupported_advice,
+    of_members, of_unsupported, unsupported_advice,
 };
-pub(crate) use self::pages::{Pages, ProblemPage, Rank, encoded_size};
+pub(crate) use self::pages::{Pages, ProblemPage, Rank};
 pub(crate) use self::risks::{of_ineligible_standbys, of_mixed_service, of_retained_timing};
 pub(crate) use self::work::{of_condition, of_crash_loop, of_failing_app};
 use crate::history::Sentence;

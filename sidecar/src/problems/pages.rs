@@ -36,7 +36,7 @@ fn rank(problem: &OpenProblem) -> Rank {
 }
 
 /// The bytes that a problem takes in a JSON array.
-pub(crate) fn encoded_size(problem: &OpenProblem) -> usize {
+fn encoded_size(problem: &OpenProblem) -> usize {
     serde_json::to_vec(problem).map_or(0, |json| json.len() + 1)
 }
 

@@ -386,7 +386,7 @@ impl Settings {
         let (protocol, oldest) = (self.swim.protocol, muster_swim::limits::OLDEST_PROTOCOL);
         if protocol < oldest.into() {
             doubts.push(format!(
-                "protocol: {protocol} counts as {oldest}, because this release runs only with 0.5 \
+                "protocol: {protocol} counts as {oldest}, because this release runs only with 0.6 \
                  and later; remove the setting, so that the cluster version can rise"
             ));
         }

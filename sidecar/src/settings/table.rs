@@ -606,8 +606,8 @@ pub static TABLE: &[Setting] = &[
     ),
     count!(
         protocol,
-        "Keeps the cluster version from rising above this, but never lowers it; a value below 7 \
-         counts as 7, with a warning"
+        "Keeps the cluster version from rising above this, but never lowers it; a value below 8 \
+         counts as 8, with a warning"
     ),
 ];
 

@@ -111,13 +111,6 @@ fn a_timeout_of_zero_is_the_default() {
     assert_late_job_is_skipped(&pair(), "lock report --timeout 0s --min-hold 1s -- true");
 }
 
-#[test]
-fn a_late_job_is_skipped_at_the_previous_cluster_version() {
-    let pair = pair();
-    stdout(&mut pair.muster(0, "downgrade"));
-    assert_late_job_is_skipped(&pair, "lock report --min-hold 1s -- true");
-}
-
 fn assert_late_job_is_skipped(pair: &Pair, cron: &str) {
     pair.agents[1].running.pause();
     let mut late = Running::start(&mut pair.muster(1, cron));

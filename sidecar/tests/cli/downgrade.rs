@@ -31,19 +31,19 @@ fn join(dir: &TestDir, seed: &Agent, flags: &[&str]) -> Agent {
 fn the_hold_outlasts_a_restart_and_the_setting_holds_the_version_back() {
     let dir = TestDir::new();
     let mut first = Agent::start_with(&dir, "n1", &["--data-dir", &dir.join("data")]);
-    wait_for_text(&first, &["status"], "version 8\n");
+    wait_for_text(&first, &["status"], "version 9\n");
     stdout(&mut first.ask(&["downgrade"]));
     first.restart();
-    wait_for_text(&first, &["status"], "version 7, held until");
-    let second = join(&dir, &first, &["--protocol=7"]);
+    wait_for_text(&first, &["status"], "version 8, held until");
+    let second = join(&dir, &first, &["--protocol=8"]);
     assert!(!second.running.log().contains("counts as"));
     stdout(&mut second.ask(&["downgrade", "--cancel"]));
-    wait_for_text(&first, &["status"], "version 7\n  held back   by n2\n");
+    wait_for_text(&first, &["status"], "version 8\n  held back   by n2\n");
     signal(second.running.pid(), Signal::TERM);
     wait_for_text(&first, &["status"], "1 left");
-    assert_eq!(first.status()["cluster_version"], 7);
+    assert_eq!(first.status()["cluster_version"], 8);
     stdout(&mut first.ask(&["remove", "n2"]));
-    wait_for_text(&first, &["status"], "version 8\n");
+    wait_for_text(&first, &["status"], "version 9\n");
 }
 
 #[test]
@@ -57,24 +57,4 @@ fn a_member_that_does_not_confirm_is_named() {
     let late = late.expect_err("n2 cannot confirm");
     assert!(late.contains("n2. Check `muster status`"), "{late}");
     stdout(&mut first.ask(&["downgrade"]));
-}
-
-#[test]
-fn full_tags_and_services_fit_only_at_version_8() {
-    let dir = TestDir::new();
-    let first = Agent::start(&dir, "n1");
-    wait_for_text(&first, &["status"], "version 8\n");
-    stdout(&mut first.ask(&["downgrade"]));
-    let (tag, config) = (format!("--tag=f={}", "x".repeat(1023)), dir.join("n2.toml"));
-    let service = "[[service]]\nname = \"web\"\nport = 8080\ncheck = \"none\"\n";
-    std::fs::write(&config, service).unwrap();
-    let second = join(&dir, &first, &[&tag, "--config", &config]);
-    wait_for_text(&second, &["problems"], "services are not published");
-    stdout(&mut first.ask(&["downgrade", "--cancel"]));
-    wait_for_text(&first, &["services", "web"], ":8080");
-    let problems = stdout(&mut second.ask(&["problems"]));
-    assert!(!problems.contains("not published"), "{problems}");
-    let refusal = first.refusal(&["downgrade"]);
-    assert!(refusal.contains("these members: n2."), "{refusal}");
-    assert_eq!(first.status()["cluster_version"], 8);
 }

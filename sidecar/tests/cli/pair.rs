@@ -27,7 +27,9 @@ impl Pair {
     pub(crate) fn wait_for_version_8(&self) {
         for agent in &self.agents {
             agent.wait_until_ready();
-            let is_raised = || (agent.status()["cluster_version"] == 8).then_some(());
+            let is_raised = || {
+                (agent.status()["cluster_version"] == muster_swim::limits::PROTOCOL).then_some(())
+            };
             wait_for("cluster version 8", || agent.running.log(), is_raised);
         }
     }

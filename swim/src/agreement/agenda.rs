@@ -44,8 +44,6 @@ pub(crate) enum Timer {
     Disk,
     /// There has been no sign of a quorum for too long.
     Quorum,
-    /// An unacknowledged profile is resent.
-    Profile,
     /// A sole voter that has restarted checks whether it may decide.
     Restart,
     /// The cluster that this node has begun to join has sent no history.
@@ -63,7 +61,6 @@ impl Timer {
             Timer::Found => "found",
             Timer::Disk => "disk",
             Timer::Quorum => "quorum",
-            Timer::Profile => "profile",
             Timer::Restart => "restart",
             Timer::Join => "join",
         }

@@ -50,6 +50,8 @@ pub(crate) use voter::VoterLog;
 
 use agenda::Timer;
 use client::Client;
+#[cfg(test)]
+pub(crate) use consensus::tests::samples::samples as consensus_samples;
 use consensus::{Consensus, ConsensusSettings, LEASE, Outgoing, StoredError, VoterNumber};
 use coordinator::{ActiveTerm, Coordinator, CoordinatorLink, FIRST_REPORTERS};
 use formation::Formation;

@@ -8,6 +8,7 @@ pub(crate) mod ids;
 pub(crate) mod lifecycle;
 pub mod limits;
 pub(crate) mod queue;
+mod retired;
 pub(crate) mod rng;
 pub(crate) mod state;
 pub(crate) mod stream;
@@ -20,6 +21,7 @@ pub(crate) use config::{Config, ConfigError, LockTiming, NotifySuspects, Protoco
 pub(crate) use fields::{Field, Fields};
 pub(crate) use ids::{Epoch, View, VoterId};
 pub(crate) use lifecycle::Lifecycle;
+pub(crate) use retired::Retired;
 pub(crate) use rng::{Rng, Seed};
 pub(crate) use state::{ProbeFailure, State};
 pub(crate) use stream::{Role, StreamEnd, StreamId};

@@ -236,10 +236,13 @@ impl History {
             _ => {
                 let first = self.cuts.len() - behind;
                 let missing = self.cuts.iter().skip(first).map(|(signed, _)| signed);
-                match self.roster.has_undone(missing.clone()) {
-                    true => CatchUp::Roster,
-                    false => CatchUp::Cuts(missing.cloned().collect()),
+                // If the version rose and fell again, the peer may run the previous release.
+                let present = self.roster.state.version.number;
+                let mut versions = missing.clone().filter_map(|(cut, _)| cut.version());
+                if versions.any(|version| version.number > present) {
+                    return CatchUp::Roster;
                 }
+                CatchUp::Cuts(missing.cloned().collect())
             }
         }
     }

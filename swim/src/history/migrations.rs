@@ -1,4 +1,4 @@
-//! Reads the agreed state in the rosters and logs of data format 2. Every later release keeps this.
+//! The agreed state in the rosters and logs of data format 2. Every later release keeps this.
 //!
 //! That format has no fields, but *notes*. A note is a name that no member has, with a kind and
 //! numbers. A cut admits it and removes it again, so that it stays among the roster's removals.
@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::state::AgreedState;
-use super::{AgreedTiming, Roster, ShortName};
+use super::{AgreedTiming, Removal, Roster, ShortName, Verdict, Version};
 use crate::base::config::Timing;
 use crate::base::limits;
-use crate::members::Name;
+use crate::members::{Instance, Name};
 
 pub(crate) const NOTE_PREFIX: &str = "muster note: ";
 
@@ -24,7 +24,41 @@ fn parse(name: &Name) -> Option<(&str, Vec<u64>)> {
     Some((kind, numbers.collect()))
 }
 
+fn note(text: &str) -> Option<Name> {
+    Name::new(&format!("{NOTE_PREFIX}{text}")).ok()
+}
+
+fn timing_note(agreed: AgreedTiming) -> Option<Name> {
+    let ([tolerance, grace, lease], bound) = (agreed.timing.millis(), agreed.bound.as_millis());
+    let [a, b, c] = agreed.kept_for.map(|name| name.map_or(0, |name| name.0));
+    note(&format!(
+        "timing {tolerance} {grace} {lease} {bound} {a} {b} {c}"
+    ))
+}
+
+impl Version {
+    /// The last one with notes.
+    pub(super) const WITH_NOTES: Version = Version {
+        number: 7,
+        is_held: false,
+    };
+
+    pub(crate) fn has_notes(self) -> bool {
+        self.number <= Version::WITH_NOTES.number
+    }
+}
+
 impl Roster {
+    /// Moves the state between notes and fields after a cut, as the version requires.
+    pub(super) fn migrate_from(&mut self, before: Version) {
+        match (before.has_notes(), self.state.version.has_notes()) {
+            (false, false) => {}
+            (true, true) => self.read_notes(),
+            (true, false) => self.delete_notes(),
+            (false, true) => self.write_notes(),
+        }
+    }
+
     /// Derives the agreed state from the latest note of each kind.
     pub(super) fn read_notes(&mut self) {
         let (mut state, mut dismissed) = (AgreedState::default(), BTreeMap::new());
@@ -57,7 +91,30 @@ impl Roster {
         }
     }
 
-    /// The state has moved into fields.
+    /// A log of release 0.6 may end with its downgrade. The timing must survive that, because it
+    /// bounds the leases that are still running.
+    fn write_notes(&mut self) {
+        self.delete_notes();
+        let dismissed = self.removed().filter(|removal| removal.is_dismissed);
+        let dismissals =
+            dismissed.map(|removal| note(&format!("dismissed {}", ShortName::of(&removal.name).0)));
+        let timing = self.state.timing.and_then(timing_note);
+        let hold = self.state.version.is_held.then(|| note("held 1")).flatten();
+        let notes: Vec<Name> = dismissals.chain([timing, hold]).flatten().collect();
+        let view = self.head.view;
+        for name in notes {
+            self.remember(Removal {
+                name,
+                instance: Instance(view.0),
+                view,
+                verdict: Verdict::Left,
+                removals: 0,
+                is_dismissed: false,
+            });
+        }
+        self.read_notes();
+    }
+
     pub(super) fn delete_notes(&mut self) {
         self.removed.retain(|name, _| !is_note(name));
         self.removed_order.retain(|(_, name)| !is_note(name));

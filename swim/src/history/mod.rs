@@ -3,12 +3,11 @@
 
 mod cut;
 mod evidence;
+mod format;
 mod index;
 mod log;
 mod merge;
 mod migrations;
-#[path = "../previous_release/notes.rs"]
-mod previous_release;
 mod roster;
 mod roster_cache;
 mod signatures;
@@ -19,10 +18,10 @@ pub use crate::base::ids::{Epoch, View, VoterId};
 pub(crate) use cut::{Change, Cut, Leader, Voter, Voters};
 pub use cut::{Lineage, Verdict};
 pub use evidence::{Evidence, Finding, OpenCase, Reason, Testimony};
+pub(crate) use format::Format;
 pub(crate) use log::{CatchUp, History, Impairment, Signed};
 pub(crate) use merge::{Meeting, is_alone, meet, names_clash};
 pub(crate) use migrations::{NOTE_PREFIX, is_note};
-pub(crate) use previous_release::NOTE_CHANGES;
 pub use roster::RosterEntry;
 pub(crate) use roster::{Removal, Roster, RosterHead, Transition};
 #[cfg(all(test, feature = "sim"))]

@@ -10,7 +10,7 @@ use super::Epoch;
 use super::cut::{Change, Cut, Leader, Lineage, Verdict, Voter, Voters};
 use super::index::Index;
 use super::migrations::is_note;
-use super::state::{AgreedState, AgreedTiming, DISMISSALS, StateUpdate};
+use super::state::{AgreedState, AgreedTiming, DISMISSALS, Version};
 use crate::base::{Fields, View, limits};
 use crate::members::{Instance, Name};
 
@@ -141,7 +141,10 @@ impl Roster {
             entries: Vec::new(),
             removed: BTreeMap::new(),
             removed_order: BTreeSet::new(),
-            state: AgreedState::default(),
+            state: AgreedState {
+                version: Version::OLDEST,
+                ..AgreedState::default()
+            },
             index: Index::default(),
         }
     }
@@ -185,7 +188,7 @@ impl Roster {
                 .get(at / 8)
                 .is_some_and(|byte| byte >> (at % 8) & 1 == 1);
         }
-        if !roster.state.version.has_fields() {
+        if roster.state.version.has_notes() {
             roster.read_notes();
         }
         Some(roster)
@@ -194,7 +197,7 @@ impl Roster {
     /// The removals and the fields, as [`Roster::from_parts`] takes them.
     pub(crate) fn parts(&self) -> (Vec<Removal>, Fields) {
         let removed: Vec<Removal> = self.removed.values().cloned().collect();
-        if !self.state.version.has_fields() {
+        if self.state.version.has_notes() {
             return (removed, Fields::default());
         }
         let byte = |eight: &[Removal]| {
@@ -230,22 +233,10 @@ impl Roster {
     pub(crate) fn restart_with(&mut self, timing: AgreedTiming) {
         (self.state.timing, self.state.silent_voters) = (Some(timing), 0);
         self.state.reserved_slots = Default::default();
-        if !self.state.version.has_fields() {
-            self.write_notes();
+        if let Some(version) = self.state.version.raised() {
+            self.state.version = version;
+            self.delete_notes();
         }
-    }
-
-    /// The next cut, in the form of the cluster version.
-    pub(crate) fn cut_of(&self, changes: Vec<Change>, update: &StateUpdate) -> Cut {
-        let mut cut = Cut {
-            changes,
-            ..Cut::default()
-        };
-        match self.state.version.has_fields() || update.version.is_some_and(|of| of.has_fields()) {
-            true => cut.fields = update.fields(),
-            false => self.add_notes(update, &mut cut.changes),
-        }
-        cut
     }
 
     pub(crate) fn epoch(&self) -> Epoch {
@@ -342,17 +333,12 @@ impl Roster {
         if cut.leader.is_some() || cut.voters.is_some() {
             self.state.silent_voters = 0;
         }
-        let had_fields = self.state.version.has_fields();
+        let before = self.state.version;
         let dismissed = self.state.apply(&cut.fields);
         if let Some(removal) = dismissed.and_then(|name| self.removed.get_mut(&name)) {
             removal.is_dismissed = true;
         }
-        match (had_fields, self.state.version.has_fields()) {
-            (true, true) => {}
-            (false, false) => self.read_notes(),
-            (false, true) => self.delete_notes(),
-            (true, false) => self.write_notes(),
-        }
+        self.migrate_from(before);
     }
 
     #[cfg(test)]

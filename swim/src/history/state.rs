@@ -36,21 +36,42 @@ pub(crate) struct Version {
 }
 
 impl Version {
-    /// The first one at which cuts and rosters have fields.
-    const WITH_FIELDS: u8 = 8;
+    /// That of a new cluster, which the previous release can join.
+    pub(crate) const OLDEST: Version = Version {
+        number: limits::OLDEST_PROTOCOL,
+        is_held: false,
+    };
 
-    pub(crate) fn has_fields(self) -> bool {
-        self.number >= Version::WITH_FIELDS
+    /// The protocol version that a peer must support at this cluster version.
+    ///
+    /// An earlier release would decide by rules that this one lacks. So a history from before the
+    /// oldest version continues only among members of this release, which then raise it.
+    pub(crate) fn required_at(number: u8) -> u8 {
+        if number < limits::OLDEST_PROTOCOL {
+            limits::PROTOCOL
+        } else {
+            number
+        }
+    }
+
+    /// Whether the version must rise before anything else is decided.
+    pub(crate) fn is_obsolete(self) -> bool {
+        self.number < limits::OLDEST_PROTOCOL
+    }
+
+    /// The version to which an obsolete one rises. An operator's hold remains.
+    pub(crate) fn raised(self) -> Option<Version> {
+        self.is_obsolete().then_some(Version {
+            number: limits::OLDEST_PROTOCOL,
+            ..self
+        })
     }
 }
 
 impl Default for Version {
     /// That of a roster which names none.
     fn default() -> Version {
-        Version {
-            number: Version::WITH_FIELDS - 1,
-            is_held: false,
-        }
+        Version::WITH_NOTES
     }
 }
 
@@ -155,8 +176,16 @@ impl StateUpdate {
 }
 
 impl super::Cut {
+    pub(crate) fn of(changes: Vec<super::Change>, update: &StateUpdate) -> super::Cut {
+        super::Cut {
+            changes,
+            fields: update.fields(),
+            ..super::Cut::default()
+        }
+    }
+
     /// The cluster version from the next view on, if a field changes it.
-    pub(super) fn version(&self) -> Option<Version> {
+    pub(crate) fn version(&self) -> Option<Version> {
         self.fields.get(VERSION)
     }
 }

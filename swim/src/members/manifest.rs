@@ -198,10 +198,6 @@ impl Summary {
         Summary(text.into())
     }
 
-    pub(crate) fn as_str(&self) -> &str {
-        &self.0
-    }
-
     pub(crate) fn hash(&self) -> u64 {
         u64::from_str_radix(&self.0[..HASH_DIGITS], 16).expect("it was validated")
     }

@@ -5,10 +5,9 @@ mod apps;
 mod column;
 mod digest;
 mod manifest;
+mod migrations;
 mod name;
 mod order;
-#[path = "../previous_release/records.rs"]
-mod previous_release;
 mod profile;
 mod record_fields;
 mod records;

@@ -86,10 +86,10 @@ impl Tags {
         )
     }
 
-    /// Whether they show that their member does not support this version (design: Releases).
+    /// Whether they fail to show that their member supports this version (design: Releases).
     pub(crate) fn is_older_than(&self, version: u8) -> bool {
         self.profile()
-            .map_or_else(|| !self.may_hide_profile(), |of| of.protocol < version)
+            .is_none_or(|profile| profile.protocol < version)
     }
 
     /// The tags of a member that publishes only a profile with this protocol version.

@@ -8,7 +8,7 @@ use serde::ser::SerializeMap;
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
-use super::previous_release::is_reserved;
+use super::migrations::is_reserved;
 use super::record_fields::RecordFields;
 use crate::base::{Fields, limits};
 
@@ -80,9 +80,7 @@ impl Tags {
         Ok(tags)
     }
 
-    pub(super) fn unchecked<K: AsRef<str>, V: AsRef<str>>(
-        pairs: impl IntoIterator<Item = (K, V)>,
-    ) -> Tags {
+    fn unchecked<K: AsRef<str>, V: AsRef<str>>(pairs: impl IntoIterator<Item = (K, V)>) -> Tags {
         let map: BTreeMap<Box<str>, Box<str>> = pairs
             .into_iter()
             .map(|(k, v)| (k.as_ref().into(), v.as_ref().into()))
@@ -158,9 +156,7 @@ impl std::fmt::Debug for Tags {
     }
 }
 
-pub(super) fn check_room<'a>(
-    tags: impl Iterator<Item = (&'a str, &'a str)>,
-) -> Result<(), TagError> {
+fn check_room<'a>(tags: impl Iterator<Item = (&'a str, &'a str)>) -> Result<(), TagError> {
     let (count, bytes) = tags.fold((0, 0), |(count, bytes), (key, value)| {
         (count + 1, bytes + key.len() + value.len())
     });
@@ -189,9 +185,6 @@ fn check_tag(key: &str, value: &str) -> Result<(), TagError> {
 pub(crate) struct TagsRef<'a> {
     pub(super) pairs: SmallVec<[(&'a str, &'a str); 2]>,
     pub(super) fields: Fields,
-    /// Whether release 0.5, which a simulation plays, could not have decoded them.
-    #[cfg(feature = "sim")]
-    pub(crate) had_fields: bool,
 }
 
 impl TagsRef<'_> {
@@ -255,12 +248,7 @@ impl<'de: 'a, 'a> Deserialize<'de> for TagsRef<'a> {
                     pairs.push((key, value));
                 }
                 check_room(pairs.iter().copied()).map_err(serde::de::Error::custom)?;
-                let mut tags = TagsRef {
-                    #[cfg(feature = "sim")]
-                    had_fields: !fields.is_empty(),
-                    pairs,
-                    fields,
-                };
+                let mut tags = TagsRef { pairs, fields };
                 if tags.fields.is_empty() {
                     tags.move_reserved_tags_to_fields();
                 }

@@ -51,13 +51,7 @@ impl Node {
             &mut self.agenda,
             local,
         );
-        let published = |of: &Replica| {
-            (
-                of.wire_version(),
-                of.is_prepared(),
-                of.coordinator().abandoned_epoch(),
-            )
-        };
+        let published = |of: &Replica| (of.is_prepared(), of.coordinator().abandoned_epoch());
         let before = published(&self.replica);
         let result = act(&mut self.replica, cx);
         while let Some(output) = self.agenda.next_output() {

@@ -41,9 +41,6 @@ pub mod doctest;
 mod features;
 mod network;
 #[cfg(feature = "sim")]
-#[path = "../previous_release/simulated.rs"]
-mod previous_release;
-#[cfg(feature = "sim")]
 pub(crate) mod simulated;
 #[cfg(test)]
 mod tests;

@@ -261,10 +261,6 @@ impl Node {
         let rosters = self.replica.rosters();
         while let Some(role) = self.shared.transport.role(stream) {
             match received.reader.next_of(&rosters) {
-                #[cfg(feature = "sim")]
-                Ok(Some(frame)) if self.cannot_decode_frame(&frame) => context!(self)
-                    .streams()
-                    .drop_for(stream, DropReason::Malformed),
                 Ok(Some(frame)) => self.admit_frame(stream, role, frame),
                 Ok(None) => break,
                 Err(reason) => context!(self).streams().drop_for(stream, reason),
@@ -335,10 +331,6 @@ impl Node {
         origin: Option<Origin>,
         from: SocketAddr,
     ) -> Result<Datagram<'a>, DropReason> {
-        #[cfg(feature = "sim")]
-        if self.cannot_decode(&datagram) {
-            return Err(DropReason::Malformed);
-        }
         if self
             .participation
             .ignores(&datagram.message, self.membership.me().instance)
@@ -568,13 +560,6 @@ impl Node {
                     self.replication
                         .answer_catch_up(stream, &cluster, (lineage, view))
                 )
-            }
-            Frame::Speaks { cluster, .. } if cluster == self.shared.cluster => {
-                // Release 0.5 grants no new lease until it has asked each voter.
-                let protocol = self.protocol();
-                context!(self)
-                    .streams()
-                    .send(stream, &Frame::Speaks { cluster, protocol })
             }
             Frame::Link {
                 cluster,

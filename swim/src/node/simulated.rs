@@ -126,7 +126,7 @@ fn first_view(founder: &Node, table: &Table) -> Arc<Roster> {
             configuration: roster.head.voters.configuration + 1,
             voters: vec![voter],
         }),
-        ..roster.cut_of(changes.collect(), &update)
+        ..Cut::of(changes.collect(), &update)
     };
     roster.apply_encoded(&cut, &cut.encoded());
     let mut roster = Arc::new(roster);

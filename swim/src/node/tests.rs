@@ -22,6 +22,7 @@ mod probing;
 mod retention;
 mod routes;
 mod signatures;
+mod stored_version;
 mod streams;
 mod suspicion;
 mod sync;

@@ -5,7 +5,6 @@
 //! digests, and its members in the buckets that differ. The puller then returns what it knows
 //! better.
 
-use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -367,8 +366,7 @@ impl TableSync {
     /// A record that is too long for a datagram is only announced, and nobody can pull it from a
     /// member that is leaving. But the request of a pull carries the puller's record.
     fn offer_own_record(&mut self, cx: &mut Context<'_>) {
-        let record = cx.me.at_version(cx.agreed.wire_version(), Status::Alive);
-        if longest_encoding(&record) <= limits::UPDATE_BYTES {
+        if longest_encoding(cx.me) <= limits::UPDATE_BYTES {
             return;
         }
         for voter in cx.agreed.other_voters(&cx.around()) {
@@ -410,7 +408,7 @@ pub(crate) fn answer_name_query(
 fn send_request(stream: StreamId, cx: &mut Context<'_>) {
     let request = encode_frame(&Frame::Pull {
         cluster: cx.cluster.clone(),
-        record: cx.me.at_version(cx.agreed.wire_version(), Status::Alive),
+        record: cx.me,
         buckets: cx.members.digest().fold(cx.members.bucket_count()),
     });
     cx.streams().send_encoded(stream, [request]);
@@ -473,8 +471,8 @@ fn send_members<'a>(
     };
     let mut entries = Vec::new();
     for member in members {
-        let entry = entry(member, cx.agreed.wire_version(), cx.now);
-        bytes += longest_encoding(&entry.record);
+        let entry = entry(member, cx.now);
+        bytes += longest_encoding(entry.record);
         entries.push(entry);
         if bytes > limits::FRAME_STATE_FILL {
             send(std::mem::take(&mut entries), false, cx);
@@ -489,16 +487,13 @@ fn has_left(member: &Member) -> bool {
 }
 
 /// Suspicions are sent as such, so that a joining node counts them too.
-fn entry(member: &Member, version: u8, now: Time) -> Entry<Cow<'_, Record>> {
+fn entry(member: &Member, now: Time) -> Entry<&Record> {
     let lost_for = match member.statement.status {
         Status::Unreachable => member.lost_for(now),
         Status::Alive | Status::Suspect | Status::Left => Duration::ZERO,
     };
     Entry {
-        record: member
-            .statement
-            .record
-            .at_version(version, member.statement.status),
+        record: &member.statement.record,
         status: member.statement.status,
         lost_for_s: u32::try_from(lost_for.as_secs()).unwrap_or(u32::MAX),
     }

@@ -245,10 +245,9 @@ impl<Me, Members> Context<'_, Me, Members> {
         self.counters.seq
     }
 
-    /// Makes the numbers of pings unpredictable, so that a replayed ack matches none. They advance
-    /// by much less than half of their range, because the coordinator orders profiles by them.
+    /// Makes the numbers of pings unpredictable, so that a replayed ack matches none.
     pub(crate) fn randomize_seq(&mut self) {
-        self.counters.seq = self.counters.seq.wrapping_add(self.crypto.draw() / 4);
+        self.counters.seq = self.counters.seq.wrapping_add(self.crypto.draw());
     }
 
     pub(crate) fn next_ticket(&mut self) -> Ticket {

@@ -192,7 +192,6 @@ pub(crate) fn owned_frame(frame: Frame<RecordRef<'_>>) -> Frame {
         },
         Frame::Meet(introduction) => Frame::Meet(introduction),
         Frame::LinkEnd { own, other } => Frame::LinkEnd { own, other },
-        Frame::Speaks { cluster, protocol } => Frame::Speaks { cluster, protocol },
         Frame::Catch {
             cluster,
             lineage,
@@ -297,8 +296,7 @@ fn assert_frame_within_limits(frame: &Frame) {
         | Frame::LinkEnd { .. }
         | Frame::Greeting { .. }
         | Frame::Welcome { .. }
-        | Frame::Meet(_)
-        | Frame::Speaks { .. } => {}
+        | Frame::Meet(_) => {}
         Frame::Call(CallMessage::Call { body, .. }) => {
             assert!(body.len() <= limits::FRAME_CALL_BYTES);
         }

@@ -70,12 +70,7 @@ pub(crate) enum CoordinatorMessage {
     /// Asks for permission to form the cluster, from members with the same seed list. `list` is the
     /// hash of the set of hosts made up of the seeds and the sender. Answered with `Grant`.
     Form { seq: u32, list: u64 },
-    /// The profile of a member whose tags leave no room for it. Answered with `Reported`.
-    Profile {
-        seq: u32,
-        instance: Instance,
-        text: String,
-    },
+    // Earlier releases used the next number, which must never be reused.
 }
 
 /// A request to the coordinator.

@@ -134,7 +134,6 @@ fn check_message(message: &CoordinatorMessage) -> Result<(), DropReason> {
         | CoordinatorMessage::Found { .. }
         | CoordinatorMessage::Grant { .. }
         | CoordinatorMessage::View
-        | CoordinatorMessage::Profile { .. }
         | CoordinatorMessage::Form { .. } => Ok(()),
     }
 }

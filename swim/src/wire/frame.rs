@@ -12,7 +12,7 @@ use super::encryption::{HeldKeys, WireKey};
 use super::greeting::{Greeting, Introduction, VERSIONS, Versions};
 use super::kind::{
     ACK, CALL, CATCH, CONSENSUS, CUTS, FrameKind, KEYS, KEYS_HELD, LINK, LINK_END, LINKED, MEET,
-    PING, PULL, REFUSE, ROSTER, SPEAKS, STATE, UNLINK, WELCOME, WHO_HAS, limit,
+    PING, PULL, REFUSE, ROSTER, STATE, UNLINK, WELCOME, WHO_HAS, limit,
 };
 use super::message::{Entry, LineageHash, Refusal, ViewHeader};
 use super::wiped::Wiped;
@@ -107,8 +107,6 @@ pub(crate) enum Frame<R = Record> {
     KeysHeld(HeldKeys),
     /// Asks which member has this name. The reply is a `State` with one member or none.
     WhoHas { cluster: Name, name: Name },
-    /// Announces the sender's protocol version. The receiver replies with its own.
-    Speaks { cluster: Name, protocol: u8 },
     /// A message about calls.
     Call(CallMessage),
     /// Between voters: the addresses of both ends of this link, as the sender sees them.
@@ -322,10 +320,6 @@ pub(crate) fn encode_frame<R: Serialize>(frame: &Frame<R>) -> Wiped {
         Frame::WhoHas { cluster, name } => {
             append(&(cluster, name), &mut bytes);
             WHO_HAS
-        }
-        Frame::Speaks { cluster, protocol } => {
-            append(&(cluster, protocol), &mut bytes);
-            SPEAKS
         }
         Frame::Call(message) => {
             append(message, &mut bytes);
@@ -596,7 +590,6 @@ fn decode_body<'a>(
         }
         KEYS_HELD => whole(body).map(Frame::KeysHeld),
         WHO_HAS => whole(body).map(|(cluster, name)| Frame::WhoHas { cluster, name }),
-        SPEAKS => whole(body).map(|(cluster, protocol)| Frame::Speaks { cluster, protocol }),
         CALL => whole(body).map(Frame::Call),
         LINK_END => whole(body).map(|(own, other)| Frame::LinkEnd { own, other }),
         WELCOME => {

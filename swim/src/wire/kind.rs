@@ -20,7 +20,6 @@ pub(crate) enum FrameKind {
     Keys,
     KeysHeld,
     WhoHas,
-    Speaks,
     Call,
     LinkEnd,
     Welcome,
@@ -45,7 +44,6 @@ impl FrameKind {
             KEYS => FrameKind::Keys,
             KEYS_HELD => FrameKind::KeysHeld,
             WHO_HAS => FrameKind::WhoHas,
-            SPEAKS => FrameKind::Speaks,
             CALL => FrameKind::Call,
             LINK_END => FrameKind::LinkEnd,
             WELCOME => FrameKind::Welcome,
@@ -70,7 +68,7 @@ pub(super) const UNLINK: u8 = 12;
 pub(super) const KEYS: u8 = 13;
 pub(super) const KEYS_HELD: u8 = 14;
 pub(super) const WHO_HAS: u8 = 15;
-pub(super) const SPEAKS: u8 = 16;
+// Earlier releases used 16, which must never be reused.
 pub(super) const CALL: u8 = 17;
 pub(super) const LINK_END: u8 = 18;
 pub(super) const WELCOME: u8 = 19;
@@ -80,7 +78,7 @@ pub(super) const MEET: u8 = 20;
 pub(super) fn limit(kind: u8) -> Option<usize> {
     match kind {
         PING | ACK | REFUSE | CATCH | LINK | LINKED | UNLINK | KEYS | KEYS_HELD | WHO_HAS
-        | SPEAKS | LINK_END | WELCOME | MEET => Some(limits::FRAME_SMALL_BYTES),
+        | LINK_END | WELCOME | MEET => Some(limits::FRAME_SMALL_BYTES),
         PULL => Some(limits::FRAME_PULL_BYTES),
         STATE | ROSTER => Some(limits::FRAME_STATE_BYTES),
         CUTS => Some(limits::FRAME_CUTS_BYTES),

@@ -13,9 +13,8 @@ pub(crate) struct Notice {
 
 impl Notice {
     /// The whole record.
-    pub(crate) fn of_record(record: &Record, me: &Name, version: u8) -> Notice {
-        let record = record.at_version(version, Status::Alive);
-        Notice::new(&record.name, &Update::Record(&*record), me)
+    pub(crate) fn of_record(record: &Record, me: &Name) -> Notice {
+        Notice::new(&record.name, &Update::Record(record), me)
     }
 
     /// Only the status.
@@ -29,18 +28,17 @@ impl Notice {
         held: &Statement,
         (instance, incarnation): (Instance, Incarnation),
         me: &Name,
-        version: u8,
     ) -> Option<Notice> {
         let is_news = held.rank() > Rank::new(instance, incarnation, Status::Alive);
         is_news.then(|| match held.record.instance > instance {
-            true => Notice::of_record(&held.record, me, version),
+            true => Notice::of_record(&held.record, me),
             false => Notice::of_status(held, me),
         })
     }
 
     fn new(subject: &Name, update: &Update<&Record, &Name>, me: &Name) -> Notice {
         let mut bytes = Vec::with_capacity(64);
-        encode_fitting(update, me, &mut bytes);
+        encode(update, me, &mut bytes);
         let subject = subject.clone();
         Notice { subject, bytes }
     }
@@ -78,7 +76,7 @@ fn claim<'a>(
 
 /// Appends an update. A record that is too long for a datagram is only announced, and members that
 /// lack it pull it over a stream.
-fn encode_fitting(update: &Update<&Record, &Name>, me: &Name, buffer: &mut Vec<u8>) {
+pub(crate) fn encode(update: &Update<&Record, &Name>, me: &Name, buffer: &mut Vec<u8>) {
     let before = buffer.len();
     wire::encode_update(update, buffer);
     if buffer.len() - before > limits::UPDATE_BYTES
@@ -94,22 +92,5 @@ fn encode_fitting(update: &Update<&Record, &Name>, me: &Name, buffer: &mut Vec<u
             refused: Vec::new(),
         };
         wire::encode_update(&announced, buffer);
-    }
-}
-
-/// Appends an update in the form of this cluster version.
-pub(crate) fn encode(
-    update: &Update<&Record, &Name>,
-    me: &Name,
-    version: u8,
-    buffer: &mut Vec<u8>,
-) {
-    match update {
-        Update::Record(record) => encode_fitting(
-            &Update::Record(&*record.at_version(version, Status::Alive)),
-            me,
-            buffer,
-        ),
-        Update::Claim { .. } => encode_fitting(update, me, buffer),
     }
 }

@@ -1,13 +1,11 @@
 //! The protocol versions of the members. `tests/compat/upgrade` mixes real releases.
 
+use muster_swim::limits;
 use muster_swim::sim::{Cluster, Launch, Pid};
-use muster_swim::{Tags, limits};
 
-use crate::encryption::encrypted;
 use crate::jobs::Jobs;
-use crate::services::{GRACE, checked, serve};
 use crate::support::*;
-use crate::verdicts::{agree, agreed_with, coordinator};
+use crate::verdicts::{agree, agreed_with};
 
 #[test]
 fn every_value_of_the_protocol_setting_gives_a_full_member() {
@@ -19,14 +17,14 @@ fn every_value_of_the_protocol_setting_gives_a_full_member() {
     let mut jobs = Jobs::on(cluster, pids.clone());
     jobs.run(secs(10));
     jobs.assert_no_harm("with any setting");
-    assert!(has_version(&jobs.cluster, 7));
+    assert!(has_version(&jobs.cluster, limits::OLDEST_PROTOCOL));
     assert_eq!(
         jobs.cluster
             .node(pids[0])
             .cluster_version()
             .held_back_by
             .len(),
-        7
+        8
     );
     let voters = jobs.cluster.node(pids[0]).speakers();
     let versions: Vec<_> = voters.iter().map(|of| of.protocol).collect();
@@ -78,7 +76,7 @@ fn upgraded_without_the_last(count: usize) -> (Cluster, Vec<Pid>, Pid) {
         .collect();
     cluster.crash_host(last);
     cluster.run_for(secs(40));
-    assert!(has_version(&cluster, 7));
+    assert!(has_version(&cluster, limits::OLDEST_PROTOCOL));
     let name = cluster.launched(last).name.clone();
     assert_eq!(
         cluster.node(pids[0]).cluster_version().held_back_by,
@@ -96,9 +94,9 @@ fn an_absent_voter_holds_the_version_back_until_it_is_upgraded() {
     cluster.run_for(muster_swim::Config::lan().forget_after);
     pids.iter().for_each(|pid| _ = cluster.restart(*pid));
     cluster.run_for(secs(60));
-    assert!(has_version(&cluster, 7));
+    assert!(has_version(&cluster, limits::OLDEST_PROTOCOL));
     restart_as(&mut cluster, last, false);
-    assert!(has_version(&cluster, 8));
+    assert!(has_version(&cluster, limits::PROTOCOL));
     cluster.check();
 }
 
@@ -107,7 +105,7 @@ fn a_removed_member_of_the_previous_release_returns_only_after_a_downgrade() {
     let (mut cluster, pids, last) = upgraded_without_the_last(4);
     cluster.remove(pids[0], "n3", false);
     cluster.run_for(secs(1));
-    assert!(has_version(&cluster, 8));
+    assert!(has_version(&cluster, limits::PROTOCOL));
     let mut jobs = Jobs::on(cluster, pids.clone());
     jobs.cluster.set_previous_release(true);
     let late = jobs.cluster.restart(last);
@@ -182,41 +180,11 @@ fn a_power_failure_at_any_moment_of_a_change_of_the_version_loses_nothing() {
 }
 
 #[test]
-fn full_tags_leave_room_for_services_only_at_the_current_version() {
-    let (mut cluster, pids) = agreed_with(1, 3, Launch::numbered);
-    downgrade(&mut cluster, pids[0]);
-    cluster.open_catalog(pids[0], GRACE);
-    let mut launch = Launch::numbered(3).seed(cluster.launched(pids[0]).addr);
-    launch.tags = Tags::new([("f", "x".repeat(limits::TAGS_BYTES - 1))]).unwrap();
-    let (names, full) = ([launch.name.clone()], cluster.launch(launch));
-    cluster.open_catalog(full, GRACE);
-    serve(&mut cluster, full, "web", &checked("web", 80));
-    cluster.run_for(secs(5));
-    assert!(cluster.node(pids[0]).service("web").is_none());
-    assert_eq!(cluster.node(full).cluster_version().too_large, names);
-    for is_wanted in [false, true] {
-        cluster.set_downgrade(pids[0], is_wanted);
-        cluster.run_for(secs(5));
-        assert!(has_version(&cluster, 8) && cluster.node(pids[0]).service("web").is_some());
-        assert_eq!(cluster.node(pids[0]).cluster_version().too_large, names);
-    }
-    cluster.remove_tag(full, "f");
-    cluster.run_for(secs(1));
-    downgrade(&mut cluster, pids[0]);
-    assert!(
-        cluster
-            .set_tag(full, "f", &"x".repeat(limits::TAGS_BYTES - 1))
-            .is_err()
-    );
-    cluster.check();
-}
-
-#[test]
 fn a_removed_voter_does_not_hold_the_version_back() {
     let (mut cluster, pids, _) = upgraded_without_the_last(3);
     cluster.remove(pids[0], "n2", false);
     must(&mut cluster, secs(1), "it rises", |cluster| {
-        has_version(cluster, 8)
+        has_version(cluster, limits::PROTOCOL)
     });
 }
 
@@ -238,28 +206,4 @@ fn a_single_member_of_the_previous_release_keeps_its_cluster_until_it_can_merge(
     );
     cluster.set_downgrade(pids[0], true);
     must(&mut cluster, secs(90), "it merges", Cluster::is_unanimous);
-}
-
-/// Such a member numbers its first profile before it gets its keys.
-#[test]
-fn restarted_members_with_keys_and_full_tags_confirm_a_downgrade() {
-    for seed in 0..8 {
-        let mut cluster = Cluster::new(seed, options());
-        cluster.set_previous_release(true);
-        let mut pids = agree(&mut cluster, 3, |at| {
-            let mut launch = encrypted(Launch::numbered(at));
-            launch.tags = Tags::new([("f", "x".repeat(limits::TAGS_BYTES - 1))]).unwrap();
-            launch
-        });
-        // The last member must meet the coordinator that it has stored.
-        while !pids.is_empty() {
-            let at = pids
-                .iter()
-                .position(|pid| Some(*pid) == coordinator(&cluster));
-            restart_as(&mut cluster, pids.remove(at.unwrap_or(0)), false);
-        }
-        let leader = coordinator(&cluster).unwrap();
-        must(&mut cluster, secs(5), "it rises", |of| has_version(of, 8));
-        downgrade(&mut cluster, leader);
-    }
 }

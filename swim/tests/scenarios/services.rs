@@ -496,19 +496,6 @@ fn definitions_up_to_the_limits_spread_and_larger_ones_are_refused() {
     cluster
         .set_tag(newcomer, "k", &long)
         .expect("it has no services");
-    cluster.remove_tag(pids[0], "k");
-    cluster.run_for(secs(2));
-    cluster.set_downgrade(pids[0], true);
-    must(
-        &mut cluster,
-        secs(5),
-        "version 7",
-        crate::releases::is_prepared,
-    );
-    assert_eq!(
-        cluster.attach_service(newcomer, "a", &sized(1)),
-        Err(ServiceError::NoRoom)
-    );
 }
 
 /// `MUSTER_SIM_MEMBERS=1000` runs this at the size that docs/benchmarks.md names.

@@ -324,7 +324,8 @@ fn low_bandwidth_delays_a_large_table_but_makes_nobody_unreachable() {
     };
     let laden = |at| {
         let mut launch = non_voting(at);
-        let value = "z".repeat(1000);
+        // The profile fills the rest of a kilobyte.
+        let value = "z".repeat(975);
         launch.tags = muster_swim::Tags::new([("big", &value)]).expect("within the limits");
         launch
     };

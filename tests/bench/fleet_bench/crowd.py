@@ -36,7 +36,7 @@ class Member:
         self.name, self.services = f"host-{number}.prod", services
         self.ip = f"127.1.{number // 250}.{number % 250 + 1}"
         self.instance, self.incarnation = time.time_ns() // 1000, 0
-        self.tags = {"zone": f"zone-{number % 3}", "muster.protocol": "7,2000,6100,,1000,0,1"}
+        self.tags = {"zone": f"zone-{number % 3}", "muster.protocol": "8,2000,6100,,1000,0,1"}
         #: Whether its first endpoint fails.
         self.is_failing = False
         self.manifest = numbers(10_000) + sequence(itertools.starmap(self.slot, enumerate(services)))
@@ -170,7 +170,8 @@ class Crowd:
     def answer(self, member: Member, kind: int, body: Reader) -> bytes:
         if kind == Frame.PING:
             # Accepts a greeting, as a member that knows no view.
-            return frame(Frame.WELCOME, numbers(member.instance) + bytes(5) + b"\xff" + numbers(0, 0, 1))
+            versions = blob(numbers(1) + blob(numbers(8, 8)))
+            return frame(Frame.WELCOME, numbers(member.instance) + bytes(5) + b"\xff" + numbers(0, 0, 1) + versions)
         if kind == Frame.LINK:
             return frame(Frame.LINKED)
         if kind != Frame.CALL:

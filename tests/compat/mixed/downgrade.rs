@@ -2,17 +2,17 @@
 
 use std::time::Duration;
 
-use muster_client::Client;
-use muster_client::shapes::Registration;
 use muster_tests::{Cluster, Exit, Options, Release};
 
-use crate::mixed::{TIMEOUT, five, prepare_downgrade, replace, wait_held_back_by, wait_version};
+use crate::mixed::{
+    TIMEOUT, VERSION, five, prepare_downgrade, replace, wait_held_back_by, wait_version,
+};
 
 pub(crate) fn late_agent(old: &Release) {
     let mut cluster = Cluster::new(Options::of(4));
     (1..=3).for_each(|number| cluster.start(number));
     cluster.wait_voters(3);
-    wait_version(&cluster, 8);
+    wait_version(&cluster, VERSION);
     cluster.host_mut(4).run_release(old);
     cluster.start(4);
     joins_only_after_the_step(&cluster, 4);
@@ -33,7 +33,7 @@ pub(crate) fn returning_agent(old: &Release) {
         .host(1)
         .muster(&["remove", "n5"])
         .expect("it is dead");
-    wait_version(&cluster, 8);
+    wait_version(&cluster, VERSION);
     cluster.start(5);
     joins_only_after_the_step(&cluster, 5);
 }
@@ -54,7 +54,7 @@ fn joins_only_after_the_step(cluster: &Cluster, number: usize) {
     cluster
         .host(1)
         .muster(&["downgrade"])
-        .expect("all records fit");
+        .expect("it has a quorum");
     cluster.wait_all_agree();
     cluster.assert_one_history();
     let problems = cluster
@@ -66,7 +66,7 @@ fn joins_only_after_the_step(cluster: &Cluster, number: usize) {
 
 pub(crate) fn absent_member(old: &Release) {
     let mut cluster = five(&Release::current());
-    wait_version(&cluster, 8);
+    wait_version(&cluster, VERSION);
     cluster.host(5).terminate();
     cluster.host_mut(5).wait_exit(TIMEOUT).expect("it stops");
     cluster.wait(TIMEOUT, "it has left", |cluster| {
@@ -83,7 +83,7 @@ pub(crate) fn absent_member(old: &Release) {
     assert_ne!(exit, Exit::Code(0));
     let log = cluster.host(5).log_text();
     assert!(
-        log.contains("`muster downgrade` while this member runs 0.6"),
+        log.contains("`muster downgrade` while this member runs 0.7"),
         "{log}"
     );
     cluster.host_mut(5).run_release(&Release::current());
@@ -93,71 +93,24 @@ pub(crate) fn absent_member(old: &Release) {
     cluster.assert_one_history();
 }
 
-pub(crate) fn too_many_tags(old: &Release) {
-    let mut cluster = Cluster::formed(Options::of(3));
-    let client = Client::at(cluster.host(2).socket());
-    let set_tags = |bytes: usize| {
-        client
-            .set_tag("f", &"x".repeat(bytes - 1))
-            .expect("it fits")
-    };
-    wait_version(&cluster, 8);
-    set_tags(1024);
-    let mut registration = Registration::new(80);
-    registration.check = "none".parse().ok();
-    let _web = client
-        .attach_service("web", &registration)
-        .expect("it needs no room");
-    let wait_tags = |bytes: usize| {
-        cluster.wait(TIMEOUT, "all know the tags and the service", |cluster| {
-            cluster.running().try_for_each(|host| {
-                let member: muster_client::shapes::Member = host.get("/v1/members/n2")?;
-                let is_known =
-                    member.apps.contains_key("web") && member.tags["f"].len() == bytes - 1;
-                is_known.then_some(()).ok_or(format!("{member:?}"))
-            })
-        });
-    };
-    wait_tags(1024);
-    let refusal = cluster
-        .host(1)
-        .muster(&["downgrade"])
-        .expect_err("n2 does not fit");
-    assert!(refusal.contains("these members: n2."), "{refusal}");
-    set_tags(924);
-    wait_tags(924);
-    prepare_downgrade(&cluster);
-    replace(&mut cluster, 2, old);
-}
-
-/// The hold can neither begin nor end under a coordinator of the previous release, and outlasts it.
-pub(crate) fn older_coordinator(old: &Release, flags: &[&str]) {
-    let (mut options, new) = (Options::of(2).with(flags), Release::current());
+/// A coordinator of the previous release begins and ends the hold, which outlasts its upgrade.
+pub(crate) fn older_coordinator(old: &Release) {
+    let (mut options, new) = (Options::of(2), Release::current());
     (options.expect, options.non_voting) = (Some(1), vec![2]);
     let mut cluster = Cluster::new(options);
     cluster.host_mut(1).run_release(old);
     cluster.start_with(1, "n1", false, &[]);
     cluster.start(2);
     cluster.wait_all_agree();
-    let printed = cluster
-        .host(2)
-        .muster(&["downgrade"])
-        .expect("the version is low");
-    assert!(printed.contains("nothing to prepare"), "{printed}");
+    let run = |cluster: &Cluster, arguments| cluster.host(2).muster(arguments).expect("n1 decides");
+    let is_held =
+        |cluster: &Cluster| cluster.host(1).status().expect("it runs")["downgrade_held"] == true;
+    run(&cluster, &["downgrade"]);
     replace(&mut cluster, 1, &new);
-    prepare_downgrade(&cluster);
+    assert!(is_held(&cluster));
     replace(&mut cluster, 1, old);
-    let cancel = ["downgrade", "--cancel"];
-    let refusal = cluster
-        .host(2)
-        .muster(&cancel)
-        .expect_err("n1 cannot do that");
-    assert!(refusal.contains("after the upgrade"), "{refusal}");
+    run(&cluster, &["downgrade", "--cancel"]);
+    assert!(!is_held(&cluster));
     replace(&mut cluster, 1, &new);
-    assert_eq!(
-        cluster.host(1).status().expect("it runs")["downgrade_held"],
-        true
-    );
-    cluster.host(2).muster(&cancel).expect("n1 is upgraded");
-    wait_version(&cluster, 8);
+    wait_version(&cluster, VERSION);
 }

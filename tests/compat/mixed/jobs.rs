@@ -11,23 +11,23 @@ use crate::mixed::{TIMEOUT, prepare_downgrade, replace};
 const WORK: &[u8] = b"job 4711";
 
 /// Checks that an agent finds all ledgers and endpoints, and offers no ledger for takeover.
-fn check_apps(client: &Client, has_services: bool) -> Result<(), Box<dyn std::error::Error>> {
+fn check_apps(client: &Client) -> Result<(), Box<dyn std::error::Error>> {
     let orphans = client.left_ledgers()?.ledgers;
     assert!(orphans.is_empty(), "{orphans:?}");
     for name in ["n1", "n2", "n3"] {
         assert_eq!(client.ledger(&LedgerOf::new(name, "web"))?.body, WORK);
     }
     let endpoints = client.service("web", &[])?.endpoints;
-    match has_services && endpoints.len() != 3 {
-        true => Err(format!("{endpoints:?}").into()),
-        false => Ok(()),
+    if endpoints.len() != 3 {
+        return Err(format!("{endpoints:?}").into());
     }
+    Ok(())
 }
 
 /// Each host runs jobs under a lock and a shard, with the commands of the old release. After every
 /// restart, another lock is also moved to the restarted member. An app on each host has a ledger.
-pub(crate) fn there_and_back(old: &Release, new: &Release, flags: &[&str], has_services: bool) {
-    let (mut cluster, dir) = (Cluster::new(Options::of(3).with(flags)), TestDir::new());
+pub(crate) fn there_and_back(old: &Release, new: &Release) {
+    let (mut cluster, dir) = (Cluster::new(Options::of(3)), TestDir::new());
     for number in 1..=3 {
         cluster.host_mut(number).run_release(old);
         cluster.start(number);
@@ -72,10 +72,7 @@ pub(crate) fn there_and_back(old: &Release, new: &Release, flags: &[&str], has_s
     let mut registration = Registration::new(80);
     registration.check = "none".parse().ok();
     let _apps = clients.each_ref().map(|client| {
-        let app = match has_services {
-            true => client.attach_service("web", &registration),
-            false => client.attach("web", None),
-        };
+        let app = client.attach_service("web", &registration);
         let app = app.expect("the name is free");
         client
             .write_ledger("web", WORK, 2, None)
@@ -83,7 +80,7 @@ pub(crate) fn there_and_back(old: &Release, new: &Release, flags: &[&str], has_s
         app
     });
     let apps_are_intact = |_: &Cluster| {
-        let check = |client| check_apps(client, has_services).map_err(|error| error.to_string());
+        let check = |client| check_apps(client).map_err(|error| error.to_string());
         clients.iter().try_for_each(check)
     };
     let turns = [(1, new), (2, new), (3, new), (2, old), (1, old), (3, old)];

@@ -7,6 +7,7 @@ mod mixed;
 mod previous;
 mod services;
 mod unsupported;
+mod version_7;
 
 use std::env;
 use std::path::PathBuf;

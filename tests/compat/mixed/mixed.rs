@@ -6,6 +6,9 @@ use muster_tests::{Cluster, Exit, Listener, Mark, Options, Release};
 
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 
+/// The cluster version of the current release.
+pub(crate) const VERSION: u8 = 9;
+
 /// Five voters of one release.
 pub(crate) fn five(release: &Release) -> Cluster {
     let mut cluster = Cluster::new(Options::of(5).with(&["--voters", "5"]));
@@ -39,7 +42,7 @@ pub(crate) fn wait_version(cluster: &Cluster, version: u8) {
 
 /// Waits for the end of the upgrade, and runs `muster downgrade`. Returns its output.
 pub(crate) fn prepare_downgrade(cluster: &Cluster) -> String {
-    wait_version(cluster, 8);
+    wait_version(cluster, VERSION);
     let printed = cluster.host(1).muster(&["downgrade"]);
     printed.unwrap_or_else(|error| cluster.fail(&error))
 }

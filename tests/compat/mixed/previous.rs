@@ -2,17 +2,11 @@
 
 use muster_tests::Release;
 
-use crate::{downgrade, earlier, jobs, mixed, services};
+use crate::{downgrade, earlier, jobs, mixed, services, version_7};
 
 #[test]
 fn an_upgrade_and_a_downgrade_cost_no_job() {
-    jobs::there_and_back(&earlier(), &Release::current(), &[], true);
-}
-
-#[test]
-fn the_same_holds_if_the_tags_leave_no_room_for_the_profiles() {
-    let tag = format!("f={}", "x".repeat(1023));
-    jobs::there_and_back(&earlier(), &Release::current(), &["--tag", &tag], false);
+    jobs::there_and_back(&earlier(), &Release::current());
 }
 
 #[test]
@@ -57,17 +51,21 @@ fn a_member_that_misses_the_downgrade_converts_its_directory_when_it_rejoins() {
 }
 
 #[test]
-fn a_downgrade_is_refused_while_a_record_is_too_large() {
-    downgrade::too_many_tags(&earlier());
+fn an_older_coordinator_holds_the_version_too() {
+    downgrade::older_coordinator(&earlier());
 }
 
 #[test]
-fn an_older_coordinator_leaves_the_hold_unchanged() {
-    downgrade::older_coordinator(&earlier(), &[]);
+fn new_agents_of_both_releases_form_a_cluster() {
+    version_7::form_together(&earlier());
 }
 
 #[test]
-fn an_older_coordinator_with_full_tags_leaves_the_hold_unchanged() {
-    let tag = format!("f={}", "x".repeat(1023));
-    downgrade::older_coordinator(&earlier(), &["--tag", &tag]);
+fn an_upgraded_agent_waits_until_the_cluster_version_has_risen() {
+    version_7::wait_for_the_rise(&earlier());
+}
+
+#[test]
+fn an_upgraded_majority_raises_the_version_for_the_others() {
+    version_7::upgrade_a_majority(&earlier());
 }

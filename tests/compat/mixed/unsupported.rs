@@ -5,7 +5,7 @@ use std::time::Duration;
 use muster_tests::{Cluster, Release};
 
 use crate::earlier;
-use crate::mixed::{TIMEOUT, five, prepare_downgrade, replace, wait_version};
+use crate::mixed::{TIMEOUT, VERSION, five, prepare_downgrade, replace, wait_version};
 
 /// Restarts the last of five voters with a release that does not fit, and then with the right one.
 fn skips_a_release(
@@ -15,7 +15,7 @@ fn skips_a_release(
     reporter: usize,
     refused: usize,
 ) {
-    let has_new_format = cluster.host(5).status().expect("it runs")["cluster_version"] == 8;
+    let has_new_format = cluster.host(5).status().expect("it runs")["protocol"] == VERSION;
     cluster.host(5).terminate();
     cluster.host_mut(5).wait_exit(TIMEOUT).expect("it stops");
     let has_left = |cluster: &Cluster| cluster.others_agree(&[5], "left");
@@ -51,7 +51,7 @@ fn skips_a_release(
 #[test]
 fn an_old_agent_is_refused_and_named() {
     let cluster = five(&Release::current());
-    wait_version(&cluster, 8);
+    wait_version(&cluster, VERSION);
     skips_a_release(cluster, &Release::current(), &earlier(), 1, 5);
 }
 

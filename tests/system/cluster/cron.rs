@@ -106,17 +106,3 @@ fn a_run_is_recorded_without_a_stream_to_the_coordinator() {
         Ok(())
     );
 }
-
-/// At version 7, the lock is the only record of a run.
-#[test]
-fn a_job_keeps_its_lock_while_the_coordinator_only_renews_it() {
-    let (cluster, [coordinator, holder, other]) = form(&["--protocol=7"]);
-    // Requests for leases are repeated in datagrams, and queries are not.
-    let cuts = [Cut::Streams(vec![holder], vec![coordinator], 7946)];
-    cluster.network().impose(&cuts);
-    let mut job = start_job(&cluster, holder);
-    job.stdout.line("the job's output", |line| line == "runs");
-    assert_stays_held(&cluster, other);
-    cluster.network().heal();
-    assert_eq!(job.wait().code(), Some(0));
-}

@@ -205,7 +205,7 @@ fn a_graceful_stop_that_the_voters_have_missed_is_no_death() {
     let stopped = cluster.coordinator() % 3 + 1;
     cluster.wait(TIMEOUT, "cluster version 8", |cluster| {
         let status = cluster.host(stopped).status()?;
-        (status["cluster_version"] == 8)
+        (status["cluster_version"] == status["protocol"])
             .then_some(())
             .ok_or(status.to_string())
     });

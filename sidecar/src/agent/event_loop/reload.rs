@@ -116,8 +116,6 @@ impl EventLoop {
         if let Some((_, error)) = dropped.first() {
             return Err(error.to_string());
         }
-        let has_room = self.handle.read(|node| node.check_tags(&changed));
-        has_room.map_err(|error| error.to_string())?;
         self.handle.check_services(&reloaded)?;
         let timed = self
             .handle

@@ -9,7 +9,8 @@
 //! Unlike with redb's one-phase commit, a primary is always complete. If it does not verify, the
 //! file is refused instead of rolled back.
 //!
-//! Release 0.5 does not roll forward, so a commit from or to its format keeps both syncs.
+//! The releases with format 2 do not roll forward, so a commit in that format keeps both syncs, as
+//! does a change of the format.
 
 use std::io;
 use std::sync::Arc;

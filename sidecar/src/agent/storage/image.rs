@@ -26,7 +26,7 @@ pub(super) const HEADER: TableDefinition<'_, &str, &[u8]> = TableDefinition::new
 pub(super) const CORE: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("core");
 
 /// The newest format. Increment it when an older version would misread a newer version's file.
-pub(super) const NEWEST_FORMAT: u64 = 3;
+pub(super) const NEWEST_FORMAT: u64 = 4;
 
 /// The format of a file until a [write](Write::format) changes it. Format 1 had no voter keys.
 pub(super) const BASE_FORMAT: u64 = 2;
@@ -181,6 +181,7 @@ pub(super) fn write_rows<'a>(
 fn write_format(transaction: &WriteTransaction, format: u64) -> Result<(), redb::Error> {
     let step = match format {
         3 => " (to return to 0.5, first run `muster downgrade` while this member runs 0.6)",
+        4 => " (to return to 0.6, first run `muster downgrade` while this member runs 0.7)",
         _ => "",
     };
     let writer = format!("{}{step}", env!("CARGO_PKG_VERSION"));

@@ -10,7 +10,6 @@ use smol::future::or;
 
 use super::handler::{Handler, Result, empty, json, unknown_parameter};
 use super::waiting::timeout;
-use crate::agent::Command;
 use crate::api::body::ResponseBody;
 use crate::api::problem::{Kind, Problem};
 use crate::shapes;
@@ -35,11 +34,10 @@ impl Handler {
         }
         let version = self.set_downgrade(true).await?;
         if version.number > limits::OLDEST_PROTOCOL {
-            return Err(refusal(&version.too_large));
+            let detail = "another client has cancelled the downgrade; repeat `muster downgrade`";
+            return Err(Problem::new(Kind::DowngradeRefused, detail));
         }
-        if version.is_held {
-            self.wait_until_prepared(longest).await?;
-        }
+        self.wait_until_prepared(longest).await?;
         let mut downgrade = Downgrade::default();
         downgrade.cluster_version = version.number;
         downgrade.held = version.is_held;
@@ -48,39 +46,15 @@ impl Handler {
     }
 
     pub(super) async fn cancel_downgrade(&self) -> Result<Response<ResponseBody>> {
-        if self.set_downgrade(false).await?.is_held {
-            let detail = "the coordinator runs release 0.5, which cannot cancel a downgrade; \
-                          repeat `muster downgrade --cancel` after the upgrade";
-            return Err(Problem::new(Kind::EarlierRelease, detail));
-        }
+        self.set_downgrade(false).await?;
         Ok(empty(StatusCode::NO_CONTENT))
     }
 
     /// Returns the version after the coordinator's decision.
     async fn set_downgrade(&self, is_wanted: bool) -> Result<ClusterVersion> {
-        let unknown = self.coordinator_of_unknown_release();
         let request = async { Ok(self.handle.set_downgrade(is_wanted).await?) };
-        match or(request, self.until(|_| None)).await {
-            // A coordinator that ignores this request but answers another one runs release 0.5.
-            Err(problem) if problem.is(Kind::Unanswered) && unknown.is_some() => {
-                self.command(Command::ConfirmView).await?;
-                if self.coordinator_of_unknown_release() != unknown {
-                    return Err(problem);
-                }
-            }
-            other => other?,
-        }
+        or(request, self.until(|_| None)).await?;
         Ok(self.handle.read(Node::cluster_version))
-    }
-
-    /// The coordinator, if its tags have displaced its protocol version.
-    fn coordinator_of_unknown_release(&self) -> Option<Name> {
-        self.handle.read(|node| {
-            let name = node.agreement(self.handle.clock().now()).coordinator?;
-            let voter = node.speakers().into_iter().find(|of| of.name == name)?;
-            let may_be_older = node.cluster_version().number == limits::OLDEST_PROTOCOL;
-            (may_be_older && voter.protocol.is_none()).then_some(name)
-        })
     }
 
     async fn wait_until_prepared(&self, longest: Duration) -> Result<()> {
@@ -101,7 +75,7 @@ impl Handler {
             let detail = format!(
                 "the cluster version is lowered, but these members did not confirm that within \
                  {}: {}. Check `muster status` on them, and repeat `muster downgrade` before you \
-                 install release 0.5",
+                 install release 0.6",
                 humantime::format_duration(longest),
                 list(&self.handle.read(Node::cluster_version).unprepared)
             );
@@ -110,22 +84,6 @@ impl Handler {
         self.wait(longest, or(prepared, self.until(|_| None)), late)
             .await
     }
-}
-
-fn refusal(too_large: &[Name]) -> Problem {
-    let detail = match too_large {
-        [] => {
-            "the coordinator has kept the cluster version, for a reason that this agent does not \
-               know yet; repeat `muster downgrade`"
-                .to_owned()
-        }
-        names => format!(
-            "release 0.5 cannot hold both the tags and the services of these members: {}. Reduce \
-             their tags to 63, and to 924 bytes in total, and repeat `muster downgrade`",
-            list(names)
-        ),
-    };
-    Problem::new(Kind::DowngradeRefused, detail)
 }
 
 /// The members that are outside the view, and may return.

@@ -4,7 +4,7 @@ use std::time::SystemTime;
 
 use hyper::{Response, StatusCode};
 use muster_client::shapes::{OpenProblem, OpenProblems};
-use muster_swim::{MemberInfo, State, Time, limits};
+use muster_swim::{MemberInfo, State, Time};
 
 use super::handler::{Handler, Result, empty, json};
 use super::state::status;
@@ -69,14 +69,6 @@ pub(in crate::api) fn open_problems(
         all.extend(problems::of_unsupported(
             &node.unsupported_peers(clock.now()),
         ));
-        if report.cluster_version == Some(limits::OLDEST_PROTOCOL)
-            && node
-                .cluster_version()
-                .too_large
-                .contains(&node.identity().name)
-        {
-            all.push(problems::of_unpublished_services());
-        }
         let troubled = not_alive.iter().filter(|of| {
             !matches!(of.state, State::Alive | State::Left) && !shapes::is_removed(of, node)
         });

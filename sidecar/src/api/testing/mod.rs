@@ -149,7 +149,8 @@ impl World {
                 .await
                 .json::<serde_json::Value>()
         };
-        let raised = async { while status().await["cluster_version"] != 8 {} };
+        let raised =
+            async { while status().await["cluster_version"] != muster_swim::limits::PROTOCOL {} };
         client::within("cluster version 8", raised).await;
     }
 

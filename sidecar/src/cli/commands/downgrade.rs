@@ -10,10 +10,9 @@ use crate::cli::output::print_line;
 use crate::cli::output::table::printable;
 
 const EXAMPLES: &str = "\
-Run this on one member of release 0.6 before you install 0.5 on any. It lowers the cluster version,
+Run this on one member of release 0.7 before you install 0.6 on any. It lowers the cluster version,
 and waits until the members have converted their data directories. Programs keep running, and it is
-safe to repeat. It is refused while a member has more tags and services than 0.5 can hold.
-It deletes the ledgers of locks, which 0.5 lacks.
+safe to repeat.
 
 The version stays low until you run `muster downgrade --cancel`, even after another upgrade.
 
@@ -45,23 +44,19 @@ pub(crate) async fn run(client: &AsyncClient, args: &DowngradeArgs) -> Result<()
     }
     let downgrade = client.ask(&operations::downgrade(args.timeout)).await?;
     let version = downgrade.cluster_version;
-    if !downgrade.held {
-        return print_line(format!(
-            "There is nothing to prepare: the coordinator runs release 0.5.\n\
-             The cluster version is {version}, and still rises if all members are upgraded."
-        ));
-    }
+    // The agent may run an earlier release than this command.
+    let release = if version < 8 { "0.5" } else { "0.6" };
     print_line(format!(
         "The cluster version is held at {version} until `muster downgrade --cancel`.\n\
-         Any ledgers of locks are deleted, because release 0.5 has none.\n\
-         You can now install release 0.5, on one host at a time."
+         You can now install release {release}, on one host at a time."
     ))?;
     if downgrade.absent.is_empty() {
         return Ok(());
     }
     print_line(format!(
         "These members are absent: {}.\n\
-         Release 0.5 may refuse their data directories until they have rejoined once with 0.6.",
+         Release {release} may refuse their data directories until they have rejoined once with \
+         the later one.",
         printable(&downgrade.absent.join(", "))
     ))
 }

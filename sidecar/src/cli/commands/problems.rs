@@ -67,9 +67,7 @@ pub(crate) async fn run(client: &AsyncClient, args: &ProblemsArgs) -> Result<(),
     }
     print_lines(&lines)?;
     if !open.complete && !crate::problems::is_truncated(&open.problems) {
-        notice!(
-            "services, locks and shards were not checked: no coordinator answers, or it is older than release 0.5"
-        );
+        notice!("services, locks and shards were not checked: no coordinator answers");
     }
     Ok(())
 }

@@ -261,7 +261,6 @@ impl Client {
 
     /// Handles the coordinator's ack of a report.
     pub(crate) fn on_reported(&mut self, seq: u32, cx: &mut RoleContext<'_>) {
-        self.on_profile_acknowledged(seq);
         let open = &mut self.reporting.open;
         let before = open.len();
         open.retain(|_, open| open.seq != seq);

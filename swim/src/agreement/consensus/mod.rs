@@ -21,7 +21,7 @@ mod session;
 mod storage;
 mod survey;
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -34,7 +34,7 @@ use omnipaxos::{ClusterConfig, OmniPaxos, OmniPaxosConfig, ServerConfig};
 
 use crate::base::config::shortest_lease;
 use crate::base::{Time, limits};
-use crate::history::{Cut, LogEntry, MessageId, Voter, Voters};
+use crate::history::{Cut, Format, LogEntry, MessageId, Voter, Voters};
 use crate::members::Instance;
 use crate::wire::DropReason;
 use durability::Durability;
@@ -581,13 +581,11 @@ impl Consensus {
         self.leases.left(now)
     }
 
-    /// Whether any entry of the log needs a version with fields.
-    pub(crate) fn has_fields(&self) -> bool {
-        self.log
-            .lock()
-            .entries
-            .iter()
-            .any(|entry| !matches!(entry, LogEntry::Cut(cut) if cut.fields.is_empty()))
+    /// The data format that the entries of the log need.
+    pub(crate) fn format(&self) -> Format {
+        let log = self.log.lock();
+        let formats = log.entries.iter().map(Format::of_entry);
+        formats.max().unwrap_or_default()
     }
 
     /// Whether every cut in the log is decided and queued as an output.

@@ -6,6 +6,7 @@ mod leases;
 mod messages;
 mod random;
 mod reconfiguration;
+pub(crate) mod samples;
 mod storage;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};

@@ -106,7 +106,7 @@ impl ActiveTerm<'_> {
             (Some((status @ (Status::Alive | Status::Suspect), instance, returns)), entry) => {
                 let removals = removals.unwrap_or(0);
                 if self.may_be_of_another_history(name, entry.is_some(), cx)
-                    || entry.is_none() && self.awaits_epoch(name, is_ahead, cx)
+                    || entry.is_none() && is_ahead && self.awaits_epoch(name, cx)
                 {
                     absent = true;
                 } else if status == Status::Alive {

@@ -4,7 +4,7 @@
 use super::{ActiveTerm, Coordinator};
 use crate::agreement::{Learner, LocalVoter, NodeState, RoleContext};
 use crate::base::{Time, limits};
-use crate::history::{Cut, Epoch, Leader, Roster};
+use crate::history::{Cut, Epoch, Leader, Roster, StateUpdate};
 use crate::members::{Instance, Name};
 
 /// What this node knows about epochs, beyond the current one.
@@ -173,9 +173,15 @@ impl Coordinator {
             coordinator: cx.me.name.clone(),
             instance: cx.me.instance,
         };
+        // Only members of this release have elected this node at an obsolete version, so no earlier
+        // release still has a majority.
+        let update = StateUpdate {
+            version: roster.state.version.raised(),
+            ..StateUpdate::default()
+        };
         let cut = Cut {
             leader: Some(leader),
-            ..Cut::default()
+            ..Cut::of(Vec::new(), &update)
         };
         voter.propose(cut, cx)
     }
@@ -190,10 +196,7 @@ impl ActiveTerm<'_> {
             Some(member) => &*member.statement.record,
             None => return false,
         };
-        let abandoned = self
-            .learner
-            .profile_of(record)
-            .and_then(|of| of.abandoned_epoch);
+        let abandoned = record.tags.profile().and_then(|of| of.abandoned_epoch);
         let is_ahead = |epoch: &Epoch| (self.learner.epoch().0..limits::EPOCHS).contains(&epoch.0);
         let Some(abandoned) = abandoned.filter(is_ahead) else {
             return false;

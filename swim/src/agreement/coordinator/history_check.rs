@@ -84,13 +84,9 @@ impl Prospects {
 }
 
 impl ActiveTerm<'_> {
-    /// Whether the admission of a new member waits for a higher epoch: its profile `asks` for one,
-    /// or is still to be sent because its tags leave no room.
-    pub(super) fn awaits_epoch(&mut self, name: &Name, asks: bool, cx: &RoleContext<'_>) -> bool {
-        let record = cx.members.get(name.as_str()).map(|of| &of.statement.record);
-        let is_missing = record
-            .is_some_and(|of| of.tags.may_hide_profile() && self.learner.profile_of(of).is_none());
-        if !(asks || is_missing) || *name == cx.me.name {
+    /// Whether the admission of a new member still waits for the higher epoch that it asks for.
+    pub(super) fn awaits_epoch(&mut self, name: &Name, cx: &RoleContext<'_>) -> bool {
+        if *name == cx.me.name {
             return false;
         }
         let until = self.term.prospects.entry(name, cx.now).since + ANSWER_TIMEOUT;

@@ -65,7 +65,7 @@ impl CoordinatorLink<'_> {
             CoordinatorRequest::Current => Some(Reply::Current(self.learner.view())),
             CoordinatorRequest::HoldVersion(at) => {
                 cx.set_timer(Timer::Govern, cx.now);
-                term.hold_version(*at, cx)
+                term.hold_version(*at)
             }
             CoordinatorRequest::Remove { name, force } => {
                 let reply = term.remove_on_request(name, *force, from, cx);

@@ -257,15 +257,13 @@ impl Coordinator {
         voter: &mut LocalVoter,
         cx: &mut RoleContext<'_>,
     ) -> bool {
-        if !learner.version().has_fields() {
-            self.table_change = None;
-        }
         if !voter.leads(cx) {
             self.pause_term(learner, cx);
             return false;
         }
         let idle = voter.is_idle();
-        let is_due = !learner.is_leader(cx) || self.epochs.is_wanted();
+        let is_due =
+            !learner.is_leader(cx) || self.epochs.is_wanted() || learner.version().is_obsolete();
         if idle && is_due {
             return self.take_the_lead(learner, voter, cx);
         }

@@ -6,9 +6,7 @@ use super::ActiveTerm;
 use super::arbitration::{Ruling, removals_after};
 use crate::agreement::{LocalVoter, NodeState, RoleContext};
 use crate::base::limits;
-use crate::history::{
-    Change, Cut, Evidence, History, Impairment, NOTE_CHANGES, Reason, StateUpdate, is_note,
-};
+use crate::history::{Change, Cut, Evidence, History, Impairment, Reason, StateUpdate, is_note};
 use crate::members::{Instance, Name, Status};
 
 /// The space that is left in a cut.
@@ -20,7 +18,7 @@ struct Capacity {
 impl Capacity {
     fn new() -> Capacity {
         Capacity {
-            changes: limits::CUT_CHANGES - NOTE_CHANGES,
+            changes: limits::CUT_CHANGES,
             bytes: limits::CUT_BYTES - limits::FIELDS_BYTES,
         }
     }
@@ -64,7 +62,7 @@ impl ActiveTerm<'_> {
             reserved_slots: None,
             table: None,
         };
-        let cut = roster.cut_of(changes, &update);
+        let cut = Cut::of(changes, &update);
         if cut != Cut::default() {
             return Some(cut);
         }
@@ -78,7 +76,7 @@ impl ActiveTerm<'_> {
         Some(Cut {
             leader: self.successor_as_leader(&voters, cx),
             voters: Some(voters),
-            ..roster.cut_of(Vec::new(), &update)
+            ..Cut::of(Vec::new(), &update)
         })
     }
 
@@ -292,8 +290,6 @@ impl ActiveTerm<'_> {
                 let present = held.is_some_and(|held| {
                     held.record.instance == instance
                         && !self.learner.is_unsupported(&held.record)
-                        && (held.record.tags.profile().is_some()
-                            || !roster.state.version.has_fields())
                         && matches!(held.status, Status::Alive | Status::Suspect)
                 });
                 present

@@ -27,13 +27,6 @@ pub(super) struct TimingReview {
 }
 
 impl ActiveTerm<'_> {
-    /// An input has changed that is not in the member table.
-    pub(crate) fn review_profiles(&mut self) {
-        self.term.timing.checked = None;
-        self.term.version.checked = None;
-        self.term.voters_checked = Default::default();
-    }
-
     /// Keeps no value for this absent member any more.
     pub(super) fn dismiss_timing_of(&mut self, name: &Name) {
         self.term.timing.dismissed.push(ShortName::of(name));
@@ -171,12 +164,16 @@ impl ActiveTerm<'_> {
             return Some(cx.config.own_timing());
         }
         let record = &cx.members.get(name.as_str())?.statement.record;
-        Some(self.learner.profile_of(record)?.timing)
+        Some(record.tags.profile()?.timing)
     }
 
     pub(super) fn intent_of(&self, name: &Name, cx: &NodeState<'_>) -> Option<Intent> {
-        self.learner
-            .profile_of(&cx.members.get(name.as_str())?.statement.record)
+        cx.members
+            .get(name.as_str())?
+            .statement
+            .record
+            .tags
+            .profile()
             .map(|of| of.intent)
     }
 

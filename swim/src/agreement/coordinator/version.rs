@@ -22,16 +22,14 @@ pub(super) struct VersionReview {
 
 impl ActiveTerm<'_> {
     /// Returns `None` if the change is queued. The requester gets its reply when it asks again.
-    pub(super) fn hold_version(&mut self, at: Option<u8>, cx: &NodeState<'_>) -> Option<Reply> {
+    pub(super) fn hold_version(&mut self, at: Option<u8>) -> Option<Reply> {
         let present = self.learner.version();
         let wanted = Version {
             number: at.unwrap_or(present.number),
             is_held: at.is_some(),
         };
-        let is_possible = wanted.number == present.number
-            || wanted.number == limits::OLDEST_PROTOCOL
-                && cx.preventing_downgrade().next().is_none();
-        let requested = Some(wanted).filter(|_| is_possible && wanted != present);
+        let is_possible = [present.number, limits::OLDEST_PROTOCOL].contains(&wanted.number);
+        let requested = (is_possible && wanted != present).then_some(wanted);
         self.term.version.requested = requested;
         requested
             .is_none()
@@ -81,7 +79,7 @@ impl ActiveTerm<'_> {
                 .iter()
                 .map(|of| &of.statement)
                 .filter(|of| of.status == Status::Left);
-            left.map(|of| self.learner.profile_of(&of.record))
+            left.map(|of| of.record.tags.profile())
                 .any(|of| of.is_none_or(|of| of.protocol < number))
         };
         let exited = review.last_leave.unwrap_or(self.term.since) + cx.config.leave_timeout;

@@ -103,13 +103,9 @@ impl ActiveTerm<'_> {
         }
     }
 
-    /// Release 0.5 does not publish it.
     fn voters_setting(&self, name: &Name, cx: &NodeState<'_>) -> Option<usize> {
-        let profile = self
-            .learner
-            .profile_of(&cx.members.get(name.as_str())?.statement.record)?;
-        (profile.protocol > limits::OLDEST_PROTOCOL)
-            .then(|| usize::from(profile.voters).min(limits::VOTERS))
+        let record = &cx.members.get(name.as_str())?.statement.record;
+        Some(usize::from(record.tags.profile()?.voters).min(limits::VOTERS))
     }
 
     /// The next configuration, if one is due: the voters change, another voter takes the lead, or
@@ -423,8 +419,7 @@ impl ActiveTerm<'_> {
         let roster = self.learner.roster();
         let entry = roster.and_then(|roster| roster.entry(voter.name.as_str()));
         let was_named = entry.is_none_or(|entry| self.was_named(entry, &statement.record));
-        let is_awaited = intent.is_none() && statement.record.tags.may_hide_profile();
-        let would_vote = was_named || is_awaited || intent == Some(Intent::Votes);
+        let would_vote = was_named || intent == Some(Intent::Votes);
         would_vote && statement.status != Status::Left
     }
 

@@ -4,8 +4,6 @@ mod adoption;
 mod catch_up;
 mod newcomer;
 mod other_clusters;
-#[path = "../../previous_release/sent_profiles.rs"]
-mod profiles;
 mod queries;
 mod quorum;
 mod transfer;
@@ -33,7 +31,6 @@ pub(crate) use visible_state::state_with_verdict;
 
 #[derive(Debug, Default)]
 pub(crate) struct Learner {
-    sent_profiles: profiles::SentProfiles,
     history: Option<History>,
     /// The cluster version of a peer that is ahead, until this node catches up.
     later_version: Option<u8>,
@@ -65,7 +62,6 @@ pub(crate) struct Learner {
 impl Learner {
     pub(crate) fn new(now: Time) -> Learner {
         Learner {
-            sent_profiles: Default::default(),
             since: now,
             view_since: now,
             ..Learner::default()

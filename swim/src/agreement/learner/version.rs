@@ -10,17 +10,15 @@ use crate::members::{Intent, Name, Profile, Record};
 
 impl Learner {
     pub(crate) fn version(&self) -> Version {
-        self.roster().map(|of| of.state.version).unwrap_or_default()
-    }
-
-    /// The version in whose forms this member sends.
-    pub(crate) fn wire_version(&self) -> u8 {
-        self.later_version.unwrap_or(self.version().number)
+        self.roster()
+            .map_or(Version::OLDEST, |roster| roster.state.version)
     }
 
     /// The version that a peer must support. Another peer's word can only lower it.
     pub(crate) fn required_version(&self) -> u8 {
-        self.version().number.min(self.wire_version())
+        let own = Version::required_at(self.version().number);
+        self.later_version
+            .map_or(own, |later| own.min(Version::required_at(later)))
     }
 
     pub(crate) fn is_unsupported(&self, record: &Record) -> bool {
@@ -47,7 +45,10 @@ impl Learner {
             let record = &cx.members.get(name.as_str())?.statement.record;
             let removed = roster.removal(name.as_str()).map(|of| of.instance);
             let is_current = Some(record.instance) >= self.admitted_instance(name).or(removed);
-            self.profile_of(record).copied().filter(|_| is_current)
+            if !is_current {
+                return None;
+            }
+            record.tags.profile().copied()
         };
         let may_return = |name: &&Name| {
             cx.members.get(name.as_str()).is_some()
@@ -73,12 +74,5 @@ impl<'a> NodeState<'a> {
         let all = self.members.iter().map(|of| &of.statement);
         all.filter(|of| of.status.is_present())
             .map(|of| &*of.record)
-    }
-
-    /// The members with state that the previous version cannot hold.
-    pub(crate) fn preventing_downgrade(&self) -> impl Iterator<Item = &'a Name> + use<'a> {
-        self.present_records()
-            .filter(|of| of.tags.check_room_for_summary().is_err())
-            .map(|of| &of.name)
     }
 }

@@ -8,7 +8,7 @@ use super::Replica;
 use crate::agreement::{Encounter, Output, RoleContext, SaveTicket, Ticket, Timer};
 use crate::base::{ProbeFailure, StreamId, limits};
 use crate::history::{Cut, Finding, Lineage, MessageId, Roster, Signature, Signed, View, VoterId};
-use crate::members::{Instance, Name, NameHash, Profile};
+use crate::members::{Instance, Name, NameHash};
 use crate::wire::{CoordinatorMessage, CoordinatorRequest, LineageHash, ViewHeader};
 
 /// An input for [`Replica::handle`].
@@ -38,8 +38,6 @@ pub(crate) enum Input {
     NewInstance,
     /// This member's timing settings have changed.
     NewSettings,
-    /// This member's profile, if its record has no room for it.
-    DisplacedProfile(Option<Profile>),
     /// Once a period: check whether a majority of the voters is present.
     LookForVoters,
     /// Check whether a cluster can be formed.
@@ -135,12 +133,7 @@ impl Replica {
             Input::Cuts(lineage, first, cuts) => learner.on_cuts(lineage, first, cuts, cx),
             Input::CaughtUp(stream) => learner.on_catch_up_closed(stream, cx),
             Input::ProcessGone(name, instance) => voter.on_process_gone(&name, instance, cx),
-            Input::NewInstance => {
-                client.repeat_profile(cx);
-                voter.wake(cx);
-            }
-            Input::NewSettings => voter.wake(cx),
-            Input::DisplacedProfile(profile) => client.set_displaced_profile(profile, cx),
+            Input::NewInstance | Input::NewSettings => voter.wake(cx),
             Input::Sending(to, stream) => voter.on_stream_message_opened(to, stream),
             Input::Sent(stream) => voter.on_stream_message_closed(stream, learner, cx),
             Input::LeaseRequested { round_trip } => voter.on_lease_requested(round_trip, cx),
@@ -177,7 +170,6 @@ impl Replica {
         match timer {
             Timer::Quorum => learner.on_quorum_timeout(voter.status(cx), cx),
             Timer::Voting => voter.on_voting_timeout(learner, cx),
-            Timer::Profile => client.send_profile(learner, cx),
             Timer::Disk => self.change_vote(|voter, learner| voter.on_disk_timeout(learner, cx)),
             Timer::Restart => self.on_restart_timeout(cx),
             Timer::Join => learner.stop_expecting(),
@@ -309,7 +301,6 @@ impl Replica {
             | CoordinatorMessage::ProbeRequest { .. }
             | CoordinatorMessage::ProbeReport { .. }
             | CoordinatorMessage::Ask { .. }
-            | CoordinatorMessage::Profile { .. }
             | CoordinatorMessage::Told { .. }
                 if !same_history =>
             {
@@ -328,22 +319,6 @@ impl Replica {
                     let reported = CoordinatorMessage::Reported { seq };
                     cx.send((NameHash::of(from), at), reported);
                     term.on_report(&subject, instance, &by, silence, health, cx);
-                }
-            }
-            CoordinatorMessage::Profile {
-                seq,
-                instance,
-                text,
-            } => {
-                if let Some(name) = self.learner.store_profile(from, (instance, seq), &text, cx) {
-                    cx.send(
-                        (NameHash::of(from), at),
-                        CoordinatorMessage::Reported { seq },
-                    );
-                    self.in_term(|term| {
-                        term.review_profiles();
-                        term.schedule_review(&name, cx);
-                    });
                 }
             }
             CoordinatorMessage::Reported { seq } => self.client.on_reported(seq, cx),

@@ -143,7 +143,6 @@ impl Replica {
 
     fn apply(&mut self, signed: &Signed, bytes: &Arc<[u8]>, cx: &mut RoleContext<'_>) {
         let is_first = self.roster().is_some_and(|of| of.head.leader.is_none());
-        let version = self.version().number;
         let Some(mut applied) = self.learner.apply(signed, bytes, cx) else {
             return;
         };
@@ -154,9 +153,6 @@ impl Replica {
         self.on_changes(&applied.transitions, leader.is_some(), cx);
         applied.is_handover = leader.is_some() && self.coordinator.has_resigned();
         cx.emit(Output::Applied(Box::new(applied)));
-        if self.version().number > version {
-            cx.emit(Output::Table(Vec::new()));
-        }
     }
 
     /// Tells the coordinator and the client what a new view has changed.
@@ -176,7 +172,6 @@ impl Replica {
         }
         if has_new_leader {
             self.client.on_coordinator_heard(cx);
-            self.client.repeat_profile(cx);
         }
     }
 

@@ -23,7 +23,7 @@ impl Replica {
 
     /// Whether a downgrade is in effect, and this member's storage has the earlier format.
     pub(crate) fn is_prepared(&self) -> bool {
-        self.version().is_held && !self.voter.may_store_fields()
+        self.version().is_held && self.voter.is_readable_by_previous_release()
     }
 
     pub(crate) fn votes(&self) -> bool {

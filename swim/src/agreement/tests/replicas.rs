@@ -301,7 +301,6 @@ impl Cluster {
                 | Frame::Keys { .. }
                 | Frame::KeysHeld(_)
                 | Frame::WhoHas { .. }
-                | Frame::Speaks { .. }
                 | Frame::Greeting { .. }
                 | Frame::LinkEnd { .. }
                 | Frame::Welcome { .. }

@@ -228,7 +228,7 @@ fn a_roster_that_contradicts_itself_is_refused() {
         (roster.head.clone(), roster.entries().to_vec(), removed)
     };
     let taken = |(head, entries, removed): Parts| {
-        Roster::from_parts(head, entries, removed, &Default::default())
+        Roster::from_parts(head, entries, removed, &roster.parts().1)
     };
     assert_eq!(taken(parts()).as_ref(), Some(&roster));
     type Spoil = fn(&mut Parts);

@@ -1,4 +1,4 @@
-//! The agreed state at both cluster versions, and the fields of a later release.
+//! The agreed state at each cluster version, and the fields of a later release.
 
 use super::*;
 use crate::base::config::Timing;
@@ -10,7 +10,7 @@ fn set_version(roster: &mut Roster, number: u8, is_held: bool) {
         version: Some(Version { number, is_held }),
         ..StateUpdate::default()
     };
-    roster.apply(&roster.cut_of(Vec::new(), &update));
+    roster.apply(&Cut::of(Vec::new(), &update));
 }
 
 fn full_update() -> StateUpdate {
@@ -33,10 +33,10 @@ fn full_update() -> StateUpdate {
 
 #[test]
 fn the_state_survives_each_change_of_the_version_and_a_transfer() {
-    for versions in [[7, 8, 7], [8, 7, 8]] {
+    for versions in [[9, 8, 9], [8, 7, 8]] {
         let mut roster = roster_of(&["a", "b", "c"]);
         set_version(&mut roster, versions[0], false);
-        let cut = roster.cut_of(vec![dead("b", 10), dead("c", 10)], &full_update());
+        let cut = Cut::of(vec![dead("b", 10), dead("c", 10)], &full_update());
         assert_eq!(roster.apply(&cut).len(), 2);
         assert_eq!(roster.state.silent_voters, 2);
         for number in versions {
@@ -58,10 +58,10 @@ fn the_state_survives_each_change_of_the_version_and_a_transfer() {
 
 #[test]
 fn a_new_term_clears_the_silent_voters() {
-    for number in [7, 8] {
+    for number in [8, 9] {
         let mut roster = roster_of(&["a"]);
         set_version(&mut roster, number, false);
-        roster.apply(&roster.cut_of(Vec::new(), &full_update()));
+        roster.apply(&Cut::of(Vec::new(), &full_update()));
         roster.apply(&Cut {
             leader: Some(leader(5, "a")),
             ..Cut::default()
@@ -71,24 +71,12 @@ fn a_new_term_clears_the_silent_voters() {
 }
 
 #[test]
-fn notes_are_repeated_before_they_are_forgotten() {
-    let mut roster = genesis();
-    set_version(&mut roster, 7, true);
-    roster.apply(&roster.cut_of(Vec::new(), &full_update()));
-    for at in 0..2 * limits::REMOVALS {
-        let changes = vec![up(&at.to_string(), 10), dead(&at.to_string(), 10)];
-        roster.apply(&roster.cut_of(changes, &StateUpdate::default()));
-        assert!(roster.timing() == full_update().timing && roster.state.version.is_held);
-    }
-}
-
-#[test]
 fn unknown_fields_of_cuts_cannot_make_a_roster_too_large() {
     let mut roster = genesis();
     set_version(&mut roster, 8, false);
     let changes =
         (0..limits::REMOVALS).flat_map(|at| [up(&at.to_string(), 10), dead(&at.to_string(), 10)]);
-    roster.apply(&roster.cut_of(changes.collect(), &full_update()));
+    roster.apply(&Cut::of(changes.collect(), &full_update()));
     let set = |roster: &mut Roster, number: u8, bytes: &[u8]| {
         roster.apply(&Cut {
             fields: Fields::default().with_bytes(number, Some(bytes)),

@@ -255,7 +255,7 @@ impl LocalVoter {
                     key: key(of),
                     value,
                 });
-                let writes = writes.chain(self.format_write(learner));
+                let writes = writes.chain(self.format_change());
                 self.save(writes.collect(), Some((configuration, ticket)), learner, cx);
             }
             ConsensusOutput::Send(message) => {

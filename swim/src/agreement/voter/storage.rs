@@ -15,7 +15,7 @@ use crate::agreement::{
     SaveTicket, StoredError, Timer, Write,
 };
 use crate::base::{Time, limits};
-use crate::history::{Lineage, Roster, Version, Voter, VoterId};
+use crate::history::{Format, Lineage, Roster, Version, Voter, VoterId};
 use crate::members::Name;
 use crate::wire::is_reachable;
 
@@ -30,6 +30,10 @@ pub(crate) struct Saves {
     keys: BTreeSet<Vec<u8>>,
     /// The keys whose deletion may not have reached the disk.
     deleted: BTreeSet<Vec<u8>>,
+    /// The format after all saves that have started.
+    format: Format,
+    /// The highest format that the disk may have until those saves have finished.
+    highest_format: Format,
     /// What matters of the stored roster after a restart.
     stored: Option<Essentials>,
     /// The stored addresses of the other voters.
@@ -67,7 +71,11 @@ impl Essentials {
 
 impl Saves {
     pub(crate) fn new(memory: &PersistentState) -> Saves {
+        let marker = memory.stored.iter().find(|(key, _)| key == FORMAT);
+        let format = Format::of_marker(marker.map(|(_, value)| value.as_slice()));
         Saves {
+            format,
+            highest_format: format,
             durable: memory.durable,
             failed: false,
             retries: Retries::default(),
@@ -228,33 +236,28 @@ impl LocalVoter {
         roster
             .into_iter()
             .chain(newcomer)
-            .chain(self.has_fields(learner).then(|| (FIELDS, Vec::new())))
             .map(|(key, value)| Write {
                 key: key.to_vec(),
                 value: Some(value),
             })
             .chain(separation_write(learner))
+            .chain([format_write(self.format_at(learner.version()))])
     }
 
-    fn has_fields(&self, learner: &Learner) -> bool {
-        learner.version().has_fields()
-            || self
-                .voting
-                .as_ref()
-                .is_some_and(|of| of.consensus.has_fields())
+    /// The format of the present log, with a roster of this version.
+    fn format_at(&self, version: Version) -> Format {
+        let of_log = self.voting.as_ref().map(|voting| voting.consensus.format());
+        Format::of_version(version.number).max(of_log.unwrap_or_default())
     }
 
     /// The change of the format that must accompany a change of the log.
-    pub(super) fn format_write(&self, learner: &Learner) -> Option<Write> {
-        let has_fields = self.has_fields(learner);
-        (has_fields != self.saves.keys.contains(FIELDS)).then(|| Write {
-            key: FIELDS.to_vec(),
-            value: has_fields.then(Vec::new),
-        })
+    pub(super) fn format_change(&self) -> Option<Write> {
+        let format = self.format_at(self.saves.stored.as_ref()?.version);
+        (format != self.saves.format).then(|| format_write(format))
     }
 
-    pub(crate) fn may_store_fields(&self) -> bool {
-        self.saves.keys.contains(FIELDS) || self.saves.deleted.contains(FIELDS)
+    pub(crate) fn is_readable_by_previous_release(&self) -> bool {
+        self.saves.highest_format <= Format::OF_PREVIOUS_RELEASE
     }
 
     /// Records a recovery that this node must not follow, even just after a restart.
@@ -277,6 +280,7 @@ impl LocalVoter {
             .chain(self.roster_writes(learner))
             .chain(log)
             .collect();
+        self.saves.stored = learner.roster().map(Essentials::of);
         self.saves.addresses = self.voters_addresses(learner, cx);
         writes.push(self.saves.addresses_write());
         self.saves.records.clear();
@@ -347,6 +351,10 @@ impl LocalVoter {
             } else {
                 saves.deleted.extend(saves.keys.take(&write.key));
             }
+        }
+        if let Some(marker) = writes.iter().rfind(|write| write.key == FORMAT) {
+            saves.format = Format::of_marker(marker.value.as_deref());
+            saves.highest_format = saves.highest_format.max(saves.format);
         }
         if saves.in_flight.is_empty() {
             saves.timed.0 = ticket;
@@ -451,6 +459,7 @@ impl LocalVoter {
         }
         if self.saves.in_flight.is_empty() {
             self.saves.deleted.clear();
+            self.saves.highest_format = self.saves.format;
         }
         let oldest = self.saves.in_flight.values().min();
         let next = oldest.map_or(cx.now + limits::SAVE_PAUSE, |since| {
@@ -480,19 +489,27 @@ fn separation_write(learner: &Learner) -> Option<Write> {
 /// The key of a recovery that has become a cluster of its own. Earlier releases ignore it.
 const SEPARATE: &[u8] = b"separate";
 
-/// A key that is present while the stored roster or log has fields.
-const FIELDS: &[u8] = b"fields";
+/// The key of the format's [marker](Format::marker).
+const FORMAT: &[u8] = b"fields";
+
+fn format_write(format: Format) -> Write {
+    Write {
+        key: FORMAT.to_vec(),
+        value: format.marker(),
+    }
+}
 
 impl Write {
     /// The format of the stored state from this write on, if the write sets it. Empty storage has
-    /// format 2. Release 0.5 would misread format 3, so the caller must keep that from opening it.
+    /// format 2. An earlier release would misread a later format, so the caller must keep it from
+    /// opening that.
     ///
     /// ```
     /// let write = muster_swim::Write { key: b"addresses".to_vec(), value: None };
     /// assert_eq!(write.format(), None);
     /// ```
     pub fn format(&self) -> Option<u64> {
-        (self.key == FIELDS).then_some(if self.value.is_some() { 3 } else { 2 })
+        (self.key == FORMAT).then(|| Format::of_marker(self.value.as_deref()) as u64)
     }
 }
 

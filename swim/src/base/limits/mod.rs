@@ -17,10 +17,10 @@ use std::time::Duration;
 pub use deprecated::*;
 
 /// The latest protocol version. Each release that adds a message increments it.
-pub const PROTOCOL: u8 = 8;
+pub const PROTOCOL: u8 = 9;
 
 /// The protocol version of the previous release, which is the oldest that may be a member.
-pub const OLDEST_PROTOCOL: u8 = 7;
+pub const OLDEST_PROTOCOL: u8 = 8;
 
 /// The size of the optional fields of one record, cut, roster or message.
 pub(crate) const FIELDS_BYTES: usize = 1024;

@@ -62,11 +62,6 @@ impl LeaseContext<'_> {
         }
     }
 
-    /// Whether the cluster version has the agreed table.
-    pub(crate) fn has_table(&self) -> bool {
-        self.agreed.version().has_fields()
-    }
-
     /// The time by which the entries of that table expire.
     pub(crate) fn table_clock(&self) -> Duration {
         self.agreed.table().clock(self.now)

@@ -59,33 +59,32 @@ impl<Known: Default> LongPoll<Known> {
     }
 }
 
-/// The coordinator's side: the pending polls, with their options and the last change that each has
-/// seen.
+/// The coordinator's side: the pending polls, with the last change that each has seen.
 #[derive(Debug, Default)]
-pub(crate) struct PendingPolls<Options> {
-    all: VecDeque<Poll<Options>>,
+pub(crate) struct PendingPolls {
+    all: VecDeque<Poll>,
     /// The first `current.1` polls have seen the change `current.0`.
     current: (u64, usize),
 }
 
-type Poll<Options> = (OfferId, Options, Option<u64>);
+type Poll = (OfferId, Option<u64>);
 
-impl<Options> PendingPolls<Options> {
+impl PendingPolls {
     /// Returns a poll that must be refused to make room. Those that have timed out would otherwise
     /// pile up while nothing changes.
     pub(crate) fn add(
         &mut self,
-        (offer, options): (OfferId, Options),
+        offer: OfferId,
         since: Option<Position>,
         epoch: Epoch,
     ) -> Option<OfferId> {
         let seen = since.filter(|(of, _)| *of == epoch).map(|(_, seen)| seen);
-        self.all.push_back((offer, options, seen));
+        self.all.push_back((offer, seen));
         if self.all.len() <= 2 * limits::CALLERS {
             return None;
         }
         self.current.1 = self.current.1.saturating_sub(1);
-        self.all.pop_front().map(|(offer, ..)| offer)
+        self.all.pop_front().map(|(offer, _)| offer)
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -93,11 +92,11 @@ impl<Options> PendingPolls<Options> {
     }
 
     pub(crate) fn into_offers(self) -> impl Iterator<Item = OfferId> {
-        self.all.into_iter().map(|(offer, ..)| offer)
+        self.all.into_iter().map(|(offer, _)| offer)
     }
 
     /// Removes the polls that have not seen the `last` change.
-    pub(crate) fn take_behind(&mut self, last: u64) -> Vec<Poll<Options>> {
+    pub(crate) fn take_behind(&mut self, last: u64) -> Vec<Poll> {
         let checked = if self.current.0 == last {
             self.current.1
         } else {
@@ -106,7 +105,7 @@ impl<Options> PendingPolls<Options> {
         let (current, behind): (Vec<_>, _) = self
             .all
             .drain(checked..)
-            .partition(|(.., seen)| *seen == Some(last));
+            .partition(|(_, seen)| *seen == Some(last));
         self.all.extend(current);
         self.current = (last, self.all.len());
         behind
@@ -122,13 +121,10 @@ mod tests {
         let (mut polls, epoch) = (PendingPolls::default(), Epoch(7));
         let offer = |number: usize| OfferId(number as u64);
         for number in 0..2 * limits::CALLERS {
-            assert_eq!(
-                polls.add((offer(number), ()), Some((epoch, 5)), epoch),
-                None
-            );
+            assert_eq!(polls.add(offer(number), Some((epoch, 5)), epoch), None);
         }
-        let stale = (offer(usize::MAX), ());
+        let stale = offer(usize::MAX);
         assert_eq!(polls.add(stale, Some((Epoch(6), 5)), epoch), Some(offer(0)));
-        assert_eq!(polls.take_behind(5), [(stale.0, (), None)]);
+        assert_eq!(polls.take_behind(5), [(stale, None)]);
     }
 }

@@ -3,15 +3,14 @@
 
 use std::time::Duration;
 
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Deferral, LockEnding, LockEntry, LockHolder, LockWaiter, LostCause, PastHolder, RecordAnswer,
+    Deferral, LockEnding, LockEntry, LockHolder, LostCause, PastHolder, RecordAnswer,
     RecordRequest, RunDecision, RunOutcome, Token, WaiterStanding,
 };
 use crate::base::bounded::at_most;
-use crate::base::{CallOutcome, Field, Fields, limits};
+use crate::base::{CallOutcome, Field, Fields, Retired, limits};
 pub(crate) use crate::features::feature::{decode, encode};
 pub(crate) use crate::features::leases::Requester;
 use crate::features::leases::{Failure, millis, one_line};
@@ -113,7 +112,7 @@ pub(crate) enum Request {
         token: Token,
         failure: Failure,
         for_ms: u32,
-        pause: Option<Pause>,
+        unused_pause: Option<Pause>,
     },
     /// Pauses a lock's failover. Zero ends a pause.
     Pause {
@@ -202,31 +201,16 @@ pub(crate) type OperationId = (Instance, u64);
 /// A response, or the outcome of a call that got none.
 pub(crate) type Reply<'a> = Result<Response, &'a CallOutcome>;
 
-/// The number of each variant of [`Request`] on the wire. The gaps belong to the
-/// [forms of release 0.5](super::previous_release), and must never be reused.
+/// The number of each variant of [`Request`] on the wire. The gaps were used by earlier
+/// releases, and must never be reused.
 const NUMBERS: [u8; 24] = [
     1, 2, 3, 4, 5, 6, 7, 10, 13, 14, 16, 18, 19, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31,
 ];
 
-/// Encodes an enum whose variants have these numbers, which are below 128.
-pub(crate) fn encode_numbered(message: &impl Serialize, numbers: &[u8]) -> Vec<u8> {
-    let mut bytes = encode(message);
-    bytes[0] = numbers[usize::from(bytes[0])];
-    bytes
-}
-
-pub(crate) fn decode_numbered<T: DeserializeOwned>(
-    bytes: &[u8],
-    numbers: &[u8],
-) -> Option<(T, Fields)> {
-    let (number, fields) = bytes.split_first()?;
-    let variant = numbers.iter().position(|known| known == number)?;
-    Fields::after(&[&[u8::try_from(variant).ok()?], fields].concat())
-}
-
 impl Request {
     pub(crate) fn encode(&self) -> Vec<u8> {
-        let mut bytes = encode_numbered(self, &NUMBERS);
+        let mut bytes = encode(self);
+        bytes[0] = NUMBERS[usize::from(bytes[0])];
         if let Request::Want { wants, .. } = self {
             let bits = wants
                 .iter()
@@ -249,7 +233,10 @@ impl Request {
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Option<(Request, Fields)> {
-        let (mut request, fields) = decode_numbered(bytes, &NUMBERS)?;
+        let (number, rest) = bytes.split_first()?;
+        let variant = NUMBERS.iter().position(|known| known == number)?;
+        let (mut request, fields) =
+            Fields::after(&[&[u8::try_from(variant).ok()?], rest].concat())?;
         if let (Request::Want { wants, .. }, Some(bits)) = (&mut request, fields.get(CRON_JOBS)) {
             for (at, (_, terms)) in wants.iter_mut().enumerate() {
                 terms.is_cron = bits >> at & 1 == 1;
@@ -340,8 +327,7 @@ pub(crate) struct Terms {
     pub(crate) stop_ms: Option<u32>,
     /// How long ago the last holder on its member has failed.
     pub(crate) failed_ms: Option<u32>,
-    /// The holder from which a coordinator has begun to move the lock to it.
-    pub(crate) successor_of: Option<Token>,
+    pub(crate) unused_token: Option<Token>,
     /// It is encoded in the field [`CRON_JOBS`].
     #[serde(skip)]
     pub(crate) is_cron: bool,
@@ -364,8 +350,7 @@ pub(crate) struct Pause {
     pub(crate) version: Token,
     /// Zero once it has ended.
     pub(crate) left_ms: u32,
-    /// How long release 0.5 remembers it.
-    pub(crate) kept_ms: u32,
+    pub(crate) unused_ms: u32,
 }
 
 impl Pause {
@@ -374,7 +359,7 @@ impl Pause {
             name: name.clone(),
             version,
             left_ms: millis(left),
-            kept_ms: millis(limits::LOCK_PAUSE),
+            unused_ms: 0,
         }
     }
 
@@ -434,18 +419,8 @@ pub(crate) enum Response {
         locks: Vec<Listed>,
         more: bool,
     },
-    /// The changes since the requested position, or all held locks if those changes are no longer
-    /// stored.
-    Changed {
-        at: (Epoch, u64),
-        whole: bool,
-        #[serde(deserialize_with = "at_most::<ITEMS, _, _>")]
-        changes: Vec<Change>,
-    },
-    Waiters {
-        #[serde(deserialize_with = "at_most::<{ limits::LISTED_WAITERS }, _, _>")]
-        waiters: Vec<LockWaiter>,
-    },
+    Changed(Retired),
+    Waiters(Retired),
     /// Another encoded response, and what ended the earlier holders that it names.
     Explained {
         #[serde(deserialize_with = "at_most::<{ ENDINGS }, _, _>")]
@@ -512,8 +487,7 @@ pub(crate) enum Refusal {
     Free,
     /// The waiter no longer exists.
     Gone,
-    /// From release 0.5: this voter does not support locks.
-    TooOld(Name),
+    TooOld(Retired),
     /// The agreed table has no room for this kind of entry.
     Full,
     /// The request is unknown or malformed, or claims to come from another member.

@@ -13,10 +13,6 @@ mod message;
 mod operations;
 mod order;
 mod pauses;
-#[path = "../../previous_release/locks.rs"]
-mod previous_release;
-#[path = "../../previous_release/repeater.rs"]
-mod repeater;
 mod types;
 mod watcher;
 
@@ -30,7 +26,7 @@ use crate::agreement::Ticket;
 use crate::base::{Binding, Time, limits};
 use crate::features::calls::CallOutcome;
 use crate::features::feature::{Feature, FeatureContext};
-use crate::features::leases::{Failure, LeaseContext};
+use crate::features::leases::LeaseContext;
 use crate::members::Name;
 use crate::runtime::{Change, Deadline, Sender, Topic};
 use crate::wire::stats::Stats;
@@ -41,8 +37,6 @@ use holder::Holder;
 use message::{ORIGIN, Origin, Pause, Refusal, Request, Response};
 use operations::Operations;
 use pauses::Pauses;
-use previous_release::ShortRequest;
-use repeater::Repeater;
 use watcher::Watcher;
 
 pub use crate::base::token::Token;
@@ -70,7 +64,6 @@ pub(crate) struct Locks {
     /// The latest entries that this voter has seen committed, until they are polled.
     pub(crate) committed: VecDeque<LockEntry>,
     endings: Endings,
-    repeater: Repeater,
 }
 
 impl Feature for Locks {
@@ -87,8 +80,6 @@ impl Feature for Locks {
         let cx = &mut LeaseContext::new(cx);
         if let Some((request, fields)) = Request::decode(body) {
             self.on_message((from, fields.get(ORIGIN)), request, cx)
-        } else if let Some(request) = ShortRequest::decode(body) {
-            self.on_short_request(from, request, cx)
         } else {
             Some(message::encode(&Response::Refused(Refusal::Invalid)))
         }
@@ -107,27 +98,14 @@ impl Feature for Locks {
         } else if self.watcher.awaits(ticket) {
             self.watcher.handle_response(ticket, response, cx);
         } else if let Some(request) = self.operations.request_of(ticket) {
-            match (request, &response) {
-                (
-                    Request::Fail { name, token, .. } | Request::Failing { name, token, .. },
-                    Ok(Response::Done),
-                ) => self.holder.note_failure(name, *token, cx.now),
-                (
-                    Request::Move {
-                        name,
-                        token,
-                        to,
-                        timeout_ms,
-                    },
-                    Ok(Response::Done),
-                ) => self
-                    .repeater
-                    .plan_move((name.clone(), *token), to.clone(), *timeout_ms, cx),
-                _ => {}
+            if let Request::Fail { name, token, .. } | Request::Failing { name, token, .. } =
+                request
+                && matches!(response, Ok(Response::Done))
+            {
+                self.holder.note_failure(name, *token, cx.now);
             }
             self.operations.handle_response(ticket, response, cx);
         } else {
-            self.repeater.handle_response(ticket, &response, cx.now);
             self.coordinator.handle_response(ticket, response, cx);
         }
     }
@@ -139,9 +117,7 @@ impl Feature for Locks {
                 self.coordinator.drop_stale_table(cx);
                 self.coordinator.review(cx);
                 self.pauses.follow_history(cx);
-                self.repeater.send_pauses(&self.pauses, cx);
                 self.holder.send_requests(cx);
-                self.repeater.repeat_moves(cx);
                 self.watcher.poll_changes(cx);
             }
             Change::Table(rows) => {
@@ -151,7 +127,6 @@ impl Feature for Locks {
                 self.committed
                     .drain(..self.committed.len().saturating_sub(limits::LOCK_ENTRIES));
                 self.coordinator.review(cx);
-                self.repeater.send_pauses(&self.pauses, cx);
             }
             Change::Resigned(successor) => self
                 .coordinator
@@ -178,7 +153,6 @@ impl Feature for Locks {
             self.coordinator.next_timer(),
             self.watcher.next_timer(),
             self.operations.next_timer(),
-            self.repeater.next_timer(),
         ];
         all.into_iter().flatten().min_by_key(|of| of.at)
     }
@@ -190,8 +164,6 @@ impl Feature for Locks {
             self.coordinator.handle_timeout(cx);
             self.watcher.handle_timeout(cx);
             self.operations.handle_timeout(cx);
-            self.repeater
-                .handle_timeout(&mut self.holder, &self.pauses, cx);
         }
     }
 
@@ -231,37 +203,6 @@ impl Locks {
             .is_some_and(|name| self.pauses.get(name, now).is_some())
     }
 
-    pub(crate) fn secret(&self, id: LockId, member: &Name) -> Option<LockSecret> {
-        self.holder.secret(id, member, |name, at| {
-            self.repeater.carried(&self.pauses, name, at)
-        })
-    }
-
-    pub(crate) fn resume(
-        &mut self,
-        lock: (NewLock, LockOptions),
-        mut secret: LockSecret,
-        until: Time,
-        cx: &mut LeaseContext<'_>,
-    ) -> Result<LockId, LockError> {
-        let pause = secret.pause.take();
-        let id = self.holder.resume(lock, secret, until, cx)?;
-        if let Some(pause) = pause {
-            self.repeater.restore(&mut self.pauses, (&pause, until), cx);
-        }
-        Ok(id)
-    }
-
-    pub(crate) fn propose_failover(
-        &mut self,
-        held: (Name, Token),
-        failure: (Failure, Duration),
-        cx: &mut LeaseContext<'_>,
-    ) -> LockTicket {
-        let pause = self.repeater.carried(&self.pauses, &held.0, cx.now);
-        self.operations.propose_failover(held, failure, pause, cx)
-    }
-
     /// Handles a request from a member. Returns the response, or `None` if it is deferred.
     fn on_message(
         &mut self,
@@ -289,24 +230,11 @@ impl Locks {
                 self.holder.note_value(&name, token, &value.0);
                 Response::Done
             }
-            Request::Moving {
-                name,
-                token,
-                to,
-                left_ms,
-            } => {
+            Request::Moving { name, token, .. } => {
                 self.holder.note_move(&name, token);
-                self.repeater.plan_move((name, token), to, left_ms, cx);
                 Response::Done
             }
-            Request::Confirm {
-                name,
-                request,
-                token,
-                timeout_ms,
-            } => self
-                .holder
-                .on_confirm((&name, request), (token, timeout_ms), cx),
+            Request::Confirm { name, request, .. } => self.holder.on_confirm(&name, request),
             request => return self.coordinator.handle_request((from, origin), request, cx),
         };
         Some(message::encode(&response))
@@ -331,6 +259,5 @@ impl Locks {
         for name in self.pauses.learn(pauses, cx) {
             self.holder.repeat_lease(&name);
         }
-        self.repeater.send_pauses(&self.pauses, cx);
     }
 }

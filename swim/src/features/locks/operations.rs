@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use super::message::{
-    Due, Listed, ORIGIN, Origin, Pause, Reason, Refusal, Reply, Request, Response, Value,
+    Due, Listed, ORIGIN, Origin, Reason, Refusal, Reply, Request, Response, Value,
 };
 use super::{
     Deferral, LockAnswer, LockEntry, LockError, LockInfo, LockSteering, LockSuccession, LockTicket,
@@ -92,7 +92,6 @@ impl Operations {
         &mut self,
         (name, token): (Name, Token),
         (failure, lasted): (Failure, Duration),
-        pause: Option<Pause>,
         cx: &mut LeaseContext<'_>,
     ) -> LockTicket {
         let for_ms = millis(lasted);
@@ -102,7 +101,7 @@ impl Operations {
                 token,
                 failure,
                 for_ms,
-                pause,
+                unused_pause: None,
             },
             cx,
         )
@@ -245,14 +244,8 @@ impl Operations {
         let Some((to, ..)) = cx.leader.clone() else {
             return self.retry_operation(ticket, cx);
         };
-        if !cx.has_table() && matches!(request, Request::Entries { .. }) {
-            return self.answer(ticket, Ok(LockAnswer::Done));
-        }
         let is_run = matches!(request, Request::BeginRun { .. } | Request::EndRun { .. });
-        if !cx.has_table() && is_run {
-            return self.answer(ticket, Err(LockError::TooOld(to)));
-        }
-        let origin = operation.origin.as_ref().filter(|_| cx.has_table());
+        let origin = operation.origin.as_ref();
         let body = [
             request.encode(),
             Fields::default().with(ORIGIN, origin).trailer(),
@@ -391,7 +384,6 @@ impl Operations {
             }
             Ok(Response::Refused(Refusal::Stale)) => refused(LockError::Stale),
             Ok(Response::Refused(Refusal::Free)) => refused(LockError::Free),
-            Ok(Response::Refused(Refusal::TooOld(name))) => Err(LockError::TooOld(name)),
             Ok(Response::Refused(Refusal::Invalid)) => {
                 let leader = cx.leader.as_ref().map(|(name, ..)| name.clone());
                 Err(leader.map_or(LockError::NoCoordinator, LockError::TooOld))
@@ -403,9 +395,7 @@ impl Operations {
                 | Response::Explained { .. }
                 | Response::Page(_)
                 | Response::Ledger(_)
-                | Response::WithPauses { .. }
-                | Response::Waiters { .. }
-                | Response::Changed { .. },
+                | Response::WithPauses { .. },
             )
             | Err(_) => return self.retry_operation(ticket, cx),
         };

@@ -27,7 +27,7 @@ impl Pauses {
             row.key.0 == Kind::Pause as u8 && agreed.votes() && table.is_complete()
         });
         for stored in rows.filter_map(|row| Stored::of(&row)) {
-            known.merge(&stored.as_pause(table.clock(now)), true, now);
+            known.merge(&stored.as_pause(table.clock(now)), now);
         }
         let all = known.all.into_iter().filter(|(_, of)| now < of.1);
         all.map(|(name, of)| (name, of.1.since(now))).collect()
@@ -39,17 +39,10 @@ impl Pauses {
         Some(Pause::new(name, *version, until.since(at)))
     }
 
-    pub(super) fn list(&self, now: Time) -> Vec<Pause> {
-        self.all
-            .iter()
-            .map(|(name, of)| Pause::new(name, of.0, of.1.since(now)))
-            .collect()
-    }
-
     /// A recovery or a merge may have lost the pauses.
     pub(super) fn follow_history(&mut self, cx: &LeaseContext<'_>) {
         let before = std::mem::replace(&mut self.lineage, cx.agreed.lineage());
-        if before.is_some() && before != self.lineage && cx.has_table() {
+        if before.is_some() && before != self.lineage {
             self.all.clear();
         }
     }
@@ -57,25 +50,23 @@ impl Pauses {
     /// Returns the locks whose pauses have changed.
     pub(super) fn learn(&mut self, pauses: &[Pause], cx: &LeaseContext<'_>) -> Vec<Name> {
         self.follow_history(cx);
-        if pauses.len() >= limits::PAUSED_LOCKS && cx.has_table() {
+        if pauses.len() >= limits::PAUSED_LOCKS {
             // The table is full, so the end of a pause may have been evicted.
             let latest = pauses.iter().map(|of| of.version).max();
             self.all.retain(|name, of| {
                 Some(of.0) > latest || pauses.iter().any(|pause| pause.name == *name)
             });
         }
-        let changed = pauses
-            .iter()
-            .filter(|pause| self.merge(pause, cx.has_table(), cx.now));
+        let changed = pauses.iter().filter(|pause| self.merge(pause, cx.now));
         changed.map(|pause| pause.name.clone()).collect()
     }
 
-    /// Keeps the later version, and returns whether that is this one. The end of an agreed one may
+    /// Keeps the later version, and returns whether that is this one. Its end may
     /// have been postponed by a restart. At the limit, the oldest that has ended makes room.
-    pub(super) fn merge(&mut self, pause: &Pause, is_agreed: bool, at: Time) -> bool {
+    fn merge(&mut self, pause: &Pause, at: Time) -> bool {
         let known = self.all.get(&pause.name).map(|of| of.0);
         let is_later = known < Some(pause.version);
-        if is_later || is_agreed && known == Some(pause.version) {
+        if known <= Some(pause.version) {
             self.all
                 .insert(pause.name.clone(), (pause.version, at + pause.left()));
         }

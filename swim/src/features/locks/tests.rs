@@ -6,12 +6,10 @@ use super::entry::{OpenMove, Stored};
 use super::message::{
     Change, Due, Held, Listed, ORIGIN, Origin, Page, Pause, Queued, Reason, Refusal, Request,
     Requester, Response, Scope, Stand, Terms, Value, WANTS, WANTS_ON_TERMS, Want, decode, encode,
-    encode_numbered,
 };
-use super::previous_release::{NUMBERS, ShortRequest};
 use super::{
-    Deferral, LockEnding, LockEntry, LockEntryKind, LockHolder, LockWaiter, LostCause, PastHolder,
-    RunDecision, RunOutcome, Token, WaiterStanding,
+    Deferral, LockEnding, LockEntry, LockEntryKind, LockHolder, LostCause, PastHolder, RunDecision,
+    RunOutcome, Token, WaiterStanding,
 };
 use crate::base::{Fields, limits};
 use crate::features::leases::{Failure, FailureKind};
@@ -66,45 +64,13 @@ fn held() -> Vec<Held> {
     }]
 }
 
-fn short_requests() -> [ShortRequest; NUMBERS.len()] {
-    let (epoch, lock) = (Epoch(1_767_225_601), || name("broker"));
-    let since = Some((epoch, 9));
-    [
-        ShortRequest::Want {
-            from: requester(),
-            wants: vec![want()],
-        },
-        ShortRequest::HandOver {
-            epoch,
-            held: held(),
-        },
-        ShortRequest::Watch { since },
-        ShortRequest::Waiters { name: lock() },
-        ShortRequest::WantDrained {
-            from: requester(),
-            wants: vec![want()],
-        },
-        ShortRequest::Moving {
-            name: lock(),
-            token: TOKEN,
-        },
-        ShortRequest::WatchExplained { since },
-        ShortRequest::HandOverEarly {
-            epoch: Epoch(7),
-            held: Vec::new(),
-            free: vec![lock()],
-            wait_ms: 2_500,
-        },
-    ]
-}
-
 fn terms(why: &str) -> Terms {
     Terms {
         priority: -1000,
         ineligible: Some(Reason(why.to_owned())),
         stop_ms: Some(3_600_000),
         failed_ms: Some(599_000),
-        successor_of: Some(TOKEN),
+        unused_token: Some(TOKEN),
         is_cron: false,
     }
 }
@@ -114,7 +80,7 @@ fn pause() -> Pause {
         name: name("broker"),
         version: TOKEN,
         left_ms: 60_000,
-        kept_ms: 3_600_000,
+        unused_ms: 3_600_000,
     }
 }
 
@@ -189,7 +155,7 @@ fn request_after(request: &Request) -> Option<Request> {
             token: TOKEN,
             failure: Failure::new(FailureKind::CheckFailed, "HTTP 500"),
             for_ms: 4_000,
-            pause: Some(pause()),
+            unused_pause: Some(pause()),
         },
         Request::Failing { .. } => Request::Pause {
             name: lock,
@@ -235,7 +201,7 @@ fn request_after(request: &Request) -> Option<Request> {
 
 fn response_after(response: &Response) -> Option<Response> {
     Some(match response {
-        Response::Done => Response::Refused(Refusal::TooOld(name("m1"))),
+        Response::Done => Response::Refused(Refusal::Invalid),
         Response::Refused(_) => Response::Stand {
             lease_ms: 3000,
             stands: vec![
@@ -277,25 +243,7 @@ fn response_after(response: &Response) -> Option<Response> {
             }],
             more: true,
         },
-        Response::Listed { .. } => Response::Changed {
-            at: (Epoch(1_767_225_601), 9),
-            whole: true,
-            changes: vec![Change {
-                name: name("broker"),
-                token: TOKEN,
-                member: name("m3"),
-                is_held: true,
-            }],
-        },
-        Response::Changed { .. } => Response::Waiters {
-            waiters: vec![LockWaiter {
-                member: name("m3"),
-                app: Some(name("rabbit")),
-                priority: 0,
-                standing: WaiterStanding::Ready,
-            }],
-        },
-        Response::Waiters { .. } => Response::Explained {
+        Response::Listed { .. } => Response::Explained {
             endings: vec![
                 (TOKEN, LockEnding::Moved),
                 (
@@ -347,7 +295,7 @@ fn response_after(response: &Response) -> Option<Response> {
         Response::Clock(_) => Response::Run(RunDecision::Skip(name("m1"))),
         Response::Run(_) => Response::Entries(entries().into()),
         Response::Entries(_) => Response::Ledger(super::RecordAnswer::Is(Some(ledger_record()))),
-        Response::Ledger(_) => return None,
+        Response::Ledger(_) | Response::Changed(_) | Response::Waiters(_) => return None,
     })
 }
 
@@ -460,15 +408,6 @@ fn word(shown: &str) -> String {
 /// Every message for the golden files, as (file name, description, bytes).
 pub(crate) fn samples() -> Vec<(String, String, Vec<u8>)> {
     let mut samples = Vec::new();
-    for request in short_requests() {
-        let shown = format!("{request:?}");
-        let file = format!("ask-{}", word(&shown));
-        samples.push((
-            file,
-            format!("about locks: {shown}"),
-            encode_numbered(&request, &NUMBERS),
-        ));
-    }
     let mut next = Some(resumes(1));
     while let Some(request) = next {
         let shown = format!("{request:?}");
@@ -486,7 +425,10 @@ pub(crate) fn samples() -> Vec<(String, String, Vec<u8>)> {
     let mut next = Some(Response::Done);
     while let Some(response) = next {
         let shown = format!("{response:?}");
-        let file = format!("answer-{}", word(&shown));
+        let file = match &*word(&shown) {
+            "refused" => "answer-invalid".to_owned(),
+            other => format!("answer-{other}"),
+        };
         samples.push((file, format!("about locks: {shown}"), encode(&response)));
         next = response_after(&response);
     }
@@ -497,7 +439,7 @@ pub(crate) fn samples() -> Vec<(String, String, Vec<u8>)> {
 fn truncated_and_oversized_messages_are_rejected() {
     for (file, _, bytes) in samples() {
         let is_one = |bytes: &[u8]| match file.starts_with("ask") {
-            true => Request::decode(bytes).is_some() != ShortRequest::decode(bytes).is_some(),
+            true => Request::decode(bytes).is_some(),
             false => decode::<Response>(bytes).is_some(),
         };
         assert!(is_one(&bytes), "{file}");

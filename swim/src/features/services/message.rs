@@ -43,7 +43,7 @@ pub(super) enum Response {
     /// The first of the requested manifests, as many as fit. One that is unknown is empty.
     Manifests(#[serde(deserialize_with = "at_most::<BATCH, _, _>")] Vec<Vec<u8>>),
     Retained(RetainedPage),
-    /// The same with the details of each endpoint's service, which release 0.5 cannot read.
+    /// The same with the details of each endpoint's service.
     Detailed(RetainedPage, Vec<ServiceDetails>),
 }
 
@@ -71,9 +71,9 @@ pub(super) struct RetainedEndpoint {
 }
 
 impl RetainedPage {
-    pub(super) fn into_response(self, may_have_details: bool) -> Response {
+    pub(super) fn into_response(self) -> Response {
         let details = || self.endpoints.iter().map(|of| &of.service.details);
-        if !may_have_details || details().all(|of| *of == ServiceDetails::default()) {
+        if details().all(|of| *of == ServiceDetails::default()) {
             return Response::Retained(self);
         }
         let details = details().cloned().collect();

@@ -222,7 +222,7 @@ impl Startup {
         if knows_sender && matches!(self.stage, Stage::Synchronized) {
             page.settles_in_ms = Some(self.settles_at.map_or(0, |at| millis(at.since(cx.now))));
         }
-        page.into_response(cx.agreed.version().has_fields())
+        page.into_response()
     }
 
     /// Whether this node knows all members that it can know.

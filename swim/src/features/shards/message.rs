@@ -7,7 +7,7 @@ use super::{
     FailingShard, ShardAnswer, ShardCause, ShardLimit, ShardOwner, ShardQuery, WaitReason, WorkerId,
 };
 use crate::base::bounded::at_most;
-use crate::base::{Token, limits};
+use crate::base::{Retired, Token, limits};
 pub(super) use crate::features::leases::Room;
 use crate::features::leases::{Failure, Requester};
 use crate::history::Epoch;
@@ -41,13 +41,19 @@ pub(super) enum Request {
         workers: Vec<WorkerId>,
     },
     /// Asks for a listing. A table continues at row `from`: first the shards, then the workers.
-    Query { query: ShardQuery, from: u32 },
+    Query {
+        query: ShardQuery,
+        from: u32,
+    },
     /// Asks for the changes after `since`. The response is delayed until there are any.
-    Watch { since: Option<(Epoch, u64)> },
-    /// From a coordinator of release 0.5 to the voters. It has no effect.
-    InUse,
+    Watch {
+        since: Option<(Epoch, u64)>,
+    },
+    InUse(Retired),
     /// From a resigning coordinator to its successor: the shards that are in a grace period.
-    HandOver { reservations: Vec<Reservation> },
+    HandOver {
+        reservations: Vec<Reservation>,
+    },
     /// `Report`, with the shards that the workers released because their work failed.
     ReportFailures {
         from: Requester,
@@ -60,7 +66,10 @@ pub(super) enum Request {
         failures: Vec<Failed>,
     },
     /// Lists the failing shards of a group, from the first of these numbers to the last.
-    Failing { group: Name, shards: (u32, u32) },
+    Failing {
+        group: Name,
+        shards: (u32, u32),
+    },
     /// Counts the failing shards of each group.
     FailingTotals,
 }

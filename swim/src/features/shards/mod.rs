@@ -164,7 +164,6 @@ impl Feature for Shards {
             Some(Request::Watch { since }) if self.on_watch(sender.offer, since, cx) => {
                 return None;
             }
-            Some(Request::InUse) => Some(Response::Done),
             Some(Request::HandOver { reservations }) => {
                 self.inherit(reservations, cx.now);
                 Some(Response::Done)

@@ -27,7 +27,7 @@ pub(super) struct Table {
     /// The sequence number of the last change of an owner.
     pub(super) last_change: u64,
     /// The pending long polls, each with the last change that it has seen.
-    pub(super) watchers: PendingPolls<()>,
+    pub(super) watchers: PendingPolls,
 }
 
 impl Table {

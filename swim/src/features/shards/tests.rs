@@ -97,7 +97,6 @@ fn requests() -> Vec<(&'static str, Request)> {
                 since: Some((EPOCH, 9)),
             },
         ),
-        ("in-use", Request::InUse),
         (
             "report-failures",
             Request::ReportFailures {

@@ -162,7 +162,7 @@ impl Shards {
         let Some(table) = self.active_table(cx) else {
             return false;
         };
-        if let Some(oldest) = table.watchers.add((offer, ()), since, table.tenure.epoch) {
+        if let Some(oldest) = table.watchers.add(offer, since, table.tenure.epoch) {
             cx.respond(oldest, encode(&Response::NotLeading));
         }
 
@@ -178,7 +178,7 @@ impl Shards {
         table.number_changes();
 
         let mut bodies = BTreeMap::new();
-        for (offer, (), seen) in table.watchers.take_behind(table.last_change) {
+        for (offer, seen) in table.watchers.take_behind(table.last_change) {
             let body = bodies.entry(seen);
             let body = body.or_insert_with(|| encode(&table.changes_after(seen.unwrap_or(0))));
             cx.respond(offer, body.clone());

@@ -4,8 +4,9 @@ use std::net::IpAddr;
 
 use crate::agreement::{Input as ToReplica, Ticket};
 use crate::base::{Time, limits};
-use crate::members::{Name, Profile, Record};
+use crate::members::{Name, Profile};
 use crate::node::Node;
+use crate::protocol::entrance::{Obstacle, RefusedPeer};
 use crate::runtime::{Answer, VoterProtocol};
 use crate::wire::CoordinatorRequest;
 
@@ -31,9 +32,7 @@ pub struct ClusterVersion {
     pub is_held: bool,
     /// The members that are not known to accept the version of this release.
     pub held_back_by: Vec<Name>,
-    /// The members whose tags leave no room for their services at the previous version. They
-    /// prevent a downgrade. At that version, such a member publishes no services, and only its own
-    /// list names it.
+    /// Always empty, because no member's tags can prevent a downgrade.
     pub too_large: Vec<Name>,
     /// During a downgrade: the members of the view that have yet to confirm it.
     pub unprepared: Vec<Name>,
@@ -47,8 +46,10 @@ pub struct UnsupportedPeer {
     pub host: IpAddr,
     /// Its name, if that is known.
     pub name: Option<Name>,
-    /// Whether it runs the previous release, which is accepted after a downgrade.
+    /// Whether it runs the previous release, which is accepted at that release's cluster version.
     pub is_previous_release: bool,
+    /// Whether its cluster is below that version, and must rise. Otherwise this one is above it.
+    pub cluster_must_rise: bool,
 }
 
 /// Releases and protocol versions.
@@ -65,18 +66,12 @@ impl Node {
                     .cloned(),
             );
         }
-        let own = self.membership.omits_summary.then_some(&cx.me.name);
-        let mut too_large: Vec<Name> = cx.preventing_downgrade().chain(own).cloned().collect();
-        too_large.sort();
-        let is_prepared = |name: &Name| match self.record(name) {
-            _ if *name == cx.me.name => self.replica.is_prepared(),
-            // A profile that was sent separately is current only on the coordinator.
-            Some(record) => self
-                .replica
-                .profile_of(record)
-                .filter(|_| record.tags.profile().is_some() || self.replica.is_leader(&cx))
-                .is_none_or(|of| of.is_prepared || of.protocol <= version.number),
-            None => false,
+        let is_prepared = |name: &Name| {
+            if *name == cx.me.name {
+                return self.replica.is_prepared();
+            }
+            self.profile(name)
+                .is_some_and(|profile| profile.is_prepared || profile.protocol <= version.number)
         };
         let members = self
             .standings()
@@ -86,36 +81,25 @@ impl Node {
             number: version.number,
             is_held: version.is_held,
             held_back_by,
-            too_large,
+            too_large: Vec::new(),
             unprepared: members.filter(|name| !is_prepared(name)).cloned().collect(),
         }
     }
 
     /// Asks the coordinator to lower the cluster version to that of the previous release and to
     /// keep it there, or to end that. After the [`Answer::Current`], [`Node::cluster_version`]
-    /// shows the result. A coordinator of release 0.5 changes nothing. See the example of
-    /// [`ClusterVersion`].
+    /// shows the result. See the example of [`ClusterVersion`].
     pub fn set_downgrade(&mut self, is_wanted: bool, now: Time) -> Ticket {
         self.enter(now);
-        let coordinator = self
-            .replica
-            .leader_name()
-            .and_then(|name| self.profile(&name));
-        let request = match coordinator.is_some_and(|of| of.protocol < limits::PROTOCOL) {
-            true => CoordinatorRequest::Current,
-            false => CoordinatorRequest::HoldVersion(is_wanted.then_some(limits::OLDEST_PROTOCOL)),
-        };
+        let request = CoordinatorRequest::HoldVersion(is_wanted.then_some(limits::OLDEST_PROTOCOL));
         let ticket = self.shared.counters.next_ticket();
         self.send(ToReplica::Ask(ticket, request));
         ticket
     }
 
-    fn record(&self, name: &Name) -> Option<&Record> {
-        Some(&self.membership.table().get(name.as_str())?.statement.record)
-    }
-
     fn profile(&self, name: &Name) -> Option<&Profile> {
-        self.replica.profile_of(self.record(name)?)
+        let member = self.membership.table().get(name.as_str())?;
+        member.statement.record.tags.profile()
     }
 
     /// The newest protocol version that this node supports. See the example of [`VoterProtocol`].
@@ -176,14 +160,32 @@ impl Node {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn unsupported_peers(&self, now: Time) -> Vec<UnsupportedPeer> {
-        let peers = self
-            .entrance
-            .unsupported_peers(self.replica.required_version(), &self.around(now));
-        let describe = |(host, name, protocol)| UnsupportedPeer {
-            host,
-            name,
-            is_previous_release: protocol == limits::OLDEST_PROTOCOL,
+        let describe = |peer: &RefusedPeer| {
+            let (is_previous_release, cluster_must_rise) = match peer.obstacle {
+                Obstacle::Release(protocol) => (
+                    protocol == limits::OLDEST_PROTOCOL,
+                    self.replica.version().is_obsolete(),
+                ),
+                Obstacle::ClusterVersion(_) => (true, true),
+            };
+            UnsupportedPeer {
+                host: peer.addr.ip(),
+                name: peer.name.clone(),
+                is_previous_release,
+                cluster_must_rise,
+            }
         };
-        peers.into_iter().map(describe).collect()
+        let cx = self.around(now);
+        let peers = self.entrance.unsupported_peers(&self.replica, &cx);
+        peers.map(describe).collect()
+    }
+
+    /// Neither the log of a node that plays the previous release, nor the disk with which it was
+    /// started, may have a later format.
+    #[cfg(feature = "sim")]
+    pub(crate) fn check_stored_format(&self) {
+        let is_readable = self.protocol() == limits::PROTOCOL
+            || self.replica.voter().is_readable_by_previous_release();
+        assert!(is_readable, "the previous release cannot read this storage");
     }
 }

@@ -104,7 +104,6 @@ impl Node {
     /// ```
     pub fn set_tag(&mut self, key: &str, value: &str, now: Time) -> Result<(), TagError> {
         let tags = self.membership.me().tags.with(key, value)?;
-        self.check_tags(&tags)?;
         self.set_tags(tags, now);
         Ok(())
     }
@@ -119,18 +118,14 @@ impl Node {
 
     /// Replaces all tags. Has no effect once the node is leaving. See the example of
     /// [`Node::set_tag`].
-    ///
-    /// Nothing changes if [`Node::check_tags`] refuses them.
     pub fn set_tags(&mut self, tags: Tags, now: Time) {
         self.enter(now);
         step!(self.membership.set_tags(tags));
     }
 
-    /// Checks that these tags leave room for this member's services, which share their limits at
-    /// cluster version 7.
-    pub fn check_tags(&self, tags: &Tags) -> Result<(), TagError> {
-        let tags = tags.with_summary(self.membership.me().tags.summary());
-        self.membership.check_room(&tags, &self.replica)
+    /// Always succeeds, because services take no room among the tags.
+    pub fn check_tags(&self, _tags: &Tags) -> Result<(), TagError> {
+        Ok(())
     }
 
     /// This node's apps. See the example of [`Node::attach`].

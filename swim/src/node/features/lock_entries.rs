@@ -41,8 +41,7 @@ impl Node {
     /// [`Node::poll_run`]. It may be repeated with the same token.
     ///
     /// The job became due at most `age` ago. It is skipped if that was before the `min_hold` of the
-    /// last run ended. Without an age, it always starts. The request fails with
-    /// [`LockError::TooOld`] at the cluster version of release 0.5.
+    /// last run ended. Without an age, it always starts.
     ///
     /// ```
     /// # use muster_swim::doctest::*;

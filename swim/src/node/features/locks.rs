@@ -48,8 +48,7 @@ impl Node {
         self.lock_with(lock, LockOptions::default(), Some(nonce), now)
     }
 
-    /// Like [`Node::lock`], or with a `nonce` like [`Node::lock_resumably`], with options. A
-    /// priority is refused with [`LockError::TooOld`] while a voter's release is before 0.5.
+    /// Like [`Node::lock`], or with a `nonce` like [`Node::lock_resumably`], with options.
     pub fn lock_with(
         &mut self,
         lock: NewLock,
@@ -67,6 +66,7 @@ impl Node {
     pub fn lock_secret(&self, lock: LockId) -> Option<LockSecret> {
         self.features
             .get::<Locks>()
+            .holder
             .secret(lock, &self.membership.me().name)
     }
 
@@ -94,7 +94,7 @@ impl Node {
         now: Time,
     ) -> Result<LockId, LockError> {
         self.on_leases(now, |locks: &mut Locks, cx| {
-            locks.resume((lock, options), secret, until, cx)
+            locks.holder.resume((lock, options), secret, until, cx)
         })
     }
 
@@ -241,7 +241,9 @@ impl Node {
         now: Time,
     ) -> LockTicket {
         self.on_leases(now, |locks: &mut Locks, cx| {
-            locks.propose_failover(held, (failure, lasted), cx)
+            locks
+                .operations
+                .propose_failover(held, (failure, lasted), cx)
         })
     }
 

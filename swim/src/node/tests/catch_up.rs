@@ -133,6 +133,15 @@ pub(super) fn adopts(
     adopts_with(node, from, head, entries, Vec::new())
 }
 
+/// The fields of a roster that a member can join.
+pub(super) fn supported_version() -> crate::base::Fields {
+    let update = crate::history::StateUpdate {
+        version: Some(crate::history::Version::OLDEST),
+        ..Default::default()
+    };
+    update.fields()
+}
+
 fn adopts_with(
     node: &mut TestNode,
     from: &Peer,
@@ -141,8 +150,9 @@ fn adopts_with(
     removed: Vec<Removal>,
 ) -> bool {
     let (stream, _) = start_catch_up(node, from, outlook_of(head.lineage, head.view.0));
+    let fields = supported_version();
     let (lists, lineage, view) = ((entries.clone(), removed.clone()), head.lineage, head.view);
-    let roster = Roster::from_parts(head.clone(), lists.0, lists.1, &Default::default());
+    let roster = Roster::from_parts(head.clone(), lists.0, lists.1, &fields);
     let hash = roster.map(|roster| SignedHash::roster(lineage, view, &encode_roster(&roster)));
     let response = Frame::Roster {
         head: Box::new(head.clone()),
@@ -150,7 +160,7 @@ fn adopts_with(
         removed,
         last: true,
         signature: hash.map(|hash| key_of("a").sign(&hash)),
-        fields: Default::default(),
+        fields,
     };
     node.read(stream, &response);
     let agreement = node.node.agreement(node.now);

@@ -249,7 +249,7 @@ fn receive_roster(node: &mut TestNode, stream: StreamId, by: Option<&VoterKey>) 
         head.clone(),
         entries.clone(),
         Vec::new(),
-        &Default::default(),
+        &super::catch_up::supported_version(),
     );
     let bytes = encode_roster(&roster.expect("it fits together"));
     let hash = SignedHash::roster(LINEAGE, View(900), &bytes);
@@ -259,7 +259,7 @@ fn receive_roster(node: &mut TestNode, stream: StreamId, by: Option<&VoterKey>) 
         removed: Vec::new(),
         last: true,
         signature: by.map(|key| key.sign(&hash)),
-        fields: Default::default(),
+        fields: super::catch_up::supported_version(),
     };
     node.read(stream, &frame);
     node.node.agreement(node.now).view

@@ -1,4 +1,4 @@
-//! Peers of a release before 0.5. `tests/compat/upgrade` tests the real ones.
+//! Peers of a release before 0.6. `tests/compat/upgrade` tests the real ones.
 
 use super::harness::{TestNode, identity};
 use super::peers::peer;
@@ -27,7 +27,8 @@ fn a_request_without_a_greeting_is_refused_and_its_sender_is_named_until_it_is_u
         [UnsupportedPeer {
             host: old.addr.ip(),
             name: Some(name("old")),
-            is_previous_release: false
+            is_previous_release: false,
+            cluster_must_rise: false,
         }]
     );
 
@@ -52,7 +53,8 @@ fn an_unsupported_seed_is_reported_and_its_gossip_is_dropped() {
         [UnsupportedPeer {
             host: old.addr.ip(),
             name: None,
-            is_previous_release: false
+            is_previous_release: false,
+            cluster_must_rise: false,
         }]
     );
     node.receive(&old, Message::Gossip, &[Update::Record(old.record())]);
@@ -61,7 +63,7 @@ fn an_unsupported_seed_is_reported_and_its_gossip_is_dropped() {
 }
 
 #[test]
-fn an_unsupported_member_may_probe_but_not_call() {
+fn an_unsupported_member_may_probe_over_a_stream_but_not_call() {
     let (mut node, old) = (TestNode::new(), peer("old", 11));
     let record = Record {
         tags: Tags::of_protocol(6),
@@ -69,8 +71,6 @@ fn an_unsupported_member_may_probe_but_not_call() {
     };
     node.receive(&peer("a", 12), Message::Gossip, &[Update::Record(record)]);
     let (seq, target) = (5, Instance(100));
-    node.receive(&old, Message::Ping { seq, target }, &[]);
-    assert!(node.messages_to(old.addr).contains(&Message::Ack { seq }));
     let stream = node.accept_silent(old.addr);
     node.read(
         stream,
@@ -97,20 +97,8 @@ fn an_unsupported_member_may_probe_but_not_call() {
 }
 
 #[test]
-fn the_version_query_of_release_0_5_is_answered() {
-    let mut node = TestNode::new();
-    let speaks = |protocol| Frame::Speaks {
-        cluster: name("test"),
-        protocol,
-    };
-    let stream = node.accept();
-    node.read(stream, &speaks(7));
-    assert_eq!(node.frames(stream).0, [speaks(crate::limits::PROTOCOL)]);
-}
-
-#[test]
 fn the_coordinator_admits_only_members_of_a_supported_release() {
-    for (protocol, is_admitted) in [(6, false), (7, false), (8, true)] {
+    for (protocol, is_admitted) in [(7, false), (8, false), (9, true)] {
         let memory = PersistentState::volatile(VoterKey::from_seed(&[7; 32]));
         let mut node = TestNode::with_memory(Config::lan(), identity("me", 1, 100), memory);
         node.wait(secs(1));

@@ -431,14 +431,8 @@ fn answer_ping(
         .get(header.from)
         .filter(|_| cx.config.parts.tell_suspects == NotifySuspects::Everything);
     let shown = (header.instance, header.incarnation);
-    let notice = sender.and_then(|sender| {
-        Notice::correction(
-            &sender.statement,
-            shown,
-            &cx.me.name,
-            cx.agreed.wire_version(),
-        )
-    });
+    let notice =
+        sender.and_then(|sender| Notice::correction(&sender.statement, shown, &cx.me.name));
     cx.send_with((NameHash::of(header.from), from), message, notice);
 }
 

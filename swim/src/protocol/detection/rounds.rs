@@ -460,14 +460,8 @@ fn send_ping(round: &Round, seq: u32, ring: Option<u8>, cx: &mut Context<'_>) {
     let held = held.filter(|held| {
         held.record.instance == target && cx.config.parts.tell_suspects != NotifySuspects::Nothing
     });
-    let notice = held.and_then(|held| {
-        Notice::correction(
-            held,
-            (target, held.record.incarnation),
-            &cx.me.name,
-            cx.agreed.wire_version(),
-        )
-    });
+    let notice = held
+        .and_then(|held| Notice::correction(held, (target, held.record.incarnation), &cx.me.name));
     let message = match ring {
         Some(ring) => Message::Beat { seq, target, ring },
         None => Message::Ping { seq, target },

@@ -8,18 +8,19 @@ mod rules;
 mod streams;
 mod unsupported;
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use self::meetings::Meetings;
 use self::rules::{DatagramFacts, DatagramRuling, Relation};
 use self::unsupported::UnsupportedPeers;
 use super::participation::Seeds;
-use crate::agreement::{Input as ToReplica, NodeState};
-use crate::members::{Instance, Name, Record};
+use crate::agreement::{Input as ToReplica, NodeState, Replica};
+use crate::members::{Instance, Record};
 use crate::runtime::{Context, ToDetection, inbound};
 use crate::wire::{CoordinatorMessage, Datagram, DropReason, Header, Message};
 pub(crate) use streams::Passage;
+pub(crate) use unsupported::{Obstacle, RefusedPeer};
 
 /// The part of a node that keeps other clusters and unsupported releases out.
 #[derive(Debug, Default)]
@@ -29,16 +30,12 @@ pub(crate) struct Entrance {
 }
 
 impl Entrance {
-    /// The host, the name and the protocol version of each.
-    pub(crate) fn unsupported_peers(
-        &self,
-        required: u8,
-        cx: &NodeState<'_>,
-    ) -> Vec<(IpAddr, Option<Name>, u8)> {
-        let peers = self.unsupported.current(required, cx);
-        peers
-            .map(|of| (of.addr.ip(), of.name.clone(), of.protocol))
-            .collect()
+    pub(crate) fn unsupported_peers<'a>(
+        &'a self,
+        agreed: &'a Replica,
+        cx: &'a NodeState<'_>,
+    ) -> impl Iterator<Item = &'a RefusedPeer> {
+        self.unsupported.current(agreed, cx)
     }
 
     /// Whether a datagram is refused for the release of its sender (design: Releases).
@@ -50,6 +47,12 @@ impl Entrance {
     ) -> bool {
         let header = &datagram.header;
         let held = cx.members.get(header.from).map(|of| &of.statement.record);
+        let is_same_instance = |record: &&Arc<Record>| record.instance == header.instance;
+        if cx.agreed.version().is_obsolete() {
+            // Votes of an earlier release must not elect a coordinator that converts the history.
+            let record = held.filter(is_same_instance);
+            return record.is_none_or(|record| cx.agreed.is_unsupported(record));
+        }
         if self.unsupported.has_obsolete() {
             self.unsupported.forget_past(cx);
             // Gossip must not make this node a member of a cluster whose streams it has refused.
@@ -58,23 +61,23 @@ impl Entrance {
                 return true;
             }
         }
-        let is_old = |of: &&Arc<Record>| {
-            cx.config.parts.verdicts
-                && of.instance == header.instance
-                && cx.agreed.is_unsupported(of)
-        };
-        let Some(record) = held.filter(is_old) else {
+        let is_old =
+            |record: &&Arc<Record>| cx.config.parts.verdicts && cx.agreed.is_unsupported(record);
+        let Some(record) = held.filter(is_same_instance).filter(is_old) else {
             return false;
         };
         // A sender with a later view knows of a downgrade.
         let theirs = header.view_header;
         if let Some(profile) = record.tags.profile()
-            && cx.agreed.version().has_fields()
             && theirs.lineage == cx.agreed.lineage_hash()
             && theirs.view <= cx.agreed.view()
         {
-            self.unsupported
-                .add(from, Some(record.name.clone()), profile.protocol, cx);
+            self.unsupported.add(
+                from,
+                Some(record.name.clone()),
+                Obstacle::Release(profile.protocol),
+                cx,
+            );
             return true;
         }
         matches!(

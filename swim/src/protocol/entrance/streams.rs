@@ -2,7 +2,7 @@
 //! The request follows the greeting immediately, unless it would disclose something.
 
 use super::rules::{self, Relation, StreamRuling, WelcomeFacts};
-use super::{Entrance, is_namesake};
+use super::{Entrance, Obstacle, is_namesake};
 use crate::agreement::Input as ToReplica;
 use crate::base::{Role, StreamId, limits};
 use crate::members::{Instance, Name, RecordRef};
@@ -130,7 +130,7 @@ impl Entrance {
             sender(frame).and_then(|(name, _)| Name::new(name).ok())
         };
         if name.is_some() {
-            self.note_unsupported(stream, name, protocol, cx);
+            self.note_unsupported(stream, name, Obstacle::Release(protocol), cx);
         }
         if matches!(
             frame,
@@ -162,7 +162,7 @@ impl Entrance {
         let common = greeting.protocol.min(cx.config.release);
         let is_too_old = common < cx.agreed.required_version();
         if is_too_old && greeting.is_to_seed {
-            self.note_unsupported(stream, None, common, cx);
+            self.note_unsupported(stream, None, Obstacle::Release(common), cx);
         }
         let affiliation = match is_accepted {
             false if is_too_old => Affiliation::ForeignUnsupported,
@@ -191,11 +191,11 @@ impl Entrance {
         &mut self,
         stream: StreamId,
         name: Option<Name>,
-        protocol: u8,
+        obstacle: Obstacle,
         cx: &Context<'_>,
     ) {
         if let Some(peer) = cx.transport().peer(stream) {
-            self.unsupported.add(peer, name, protocol, cx);
+            self.unsupported.add(peer, name, obstacle, cx);
         }
     }
 
@@ -225,7 +225,7 @@ impl Entrance {
             if !matches!(frame, Frame::Refuse(Refusal::Instance)) {
                 return Passage::Frame;
             }
-            self.note_unsupported(stream, None, UNGREETED, cx);
+            self.note_unsupported(stream, None, Obstacle::Release(UNGREETED), cx);
             return match matches!(role, Role::Probe(_) | Role::NameCheck | Role::LinkOut) {
                 true => proceeds,
                 false => Passage::Unsupported,
@@ -246,16 +246,17 @@ impl Entrance {
         };
         let relation = Relation::between(cx.agreed.claimed_lineage(), view_header.lineage);
         let ruling = rules::on_welcome(role, relation, facts);
+        let versions = versions.unwrap_or_default();
+        if let Some(obstacle) = obstacle(versions, view_header, ruling, cx)
+            && !matches!(role, Role::Probe(_) | Role::NameCheck)
+        {
+            self.note_unsupported(stream, None, obstacle, cx);
+            return Passage::Unsupported;
+        }
         if ruling == StreamRuling::Accept {
-            let Versions { common, cluster } = versions.unwrap_or_default();
             if view_header.view > cx.agreed.view() {
-                let version = cluster.clamp(limits::OLDEST_PROTOCOL, cx.config.release);
+                let version = versions.cluster.min(cx.config.release);
                 cx.emit(ToReplica::LaterVersion(version));
-            } else if common < cx.agreed.required_version()
-                && !matches!(role, Role::Probe(_) | Role::NameCheck)
-            {
-                self.note_unsupported(stream, None, common, cx);
-                return Passage::Unsupported;
             }
             accept(stream, view_header, cx);
             return proceeds;
@@ -275,6 +276,28 @@ impl Entrance {
             false => Passage::Nothing,
         }
     }
+}
+
+/// What keeps this node from working with a peer that has answered its greeting.
+fn obstacle(
+    versions: Versions,
+    theirs: ViewHeader,
+    ruling: StreamRuling,
+    cx: &Context<'_>,
+) -> Option<Obstacle> {
+    let is_foreign = ruling != StreamRuling::Accept;
+    let required = if is_foreign || theirs.view > cx.agreed.view() {
+        // This node may take over the peer's history, with its version.
+        let has_history = !theirs.joined_lineage().is_none();
+        let is_obsolete = has_history && versions.cluster < limits::OLDEST_PROTOCOL;
+        if is_obsolete && versions.common == limits::OLDEST_PROTOCOL {
+            return Some(Obstacle::ClusterVersion(theirs.lineage));
+        }
+        limits::OLDEST_PROTOCOL
+    } else {
+        cx.agreed.required_version()
+    };
+    (versions.common < required).then_some(Obstacle::Release(versions.common))
 }
 
 /// Ties a stream that this node has opened to its cluster, or to the peer's if it has none.

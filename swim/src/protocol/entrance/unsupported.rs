@@ -3,10 +3,11 @@
 
 use std::net::SocketAddr;
 
-use crate::agreement::NodeState;
+use crate::agreement::{NodeState, Replica};
 use crate::base::{Time, limits};
 use crate::members::{Name, Record};
 use crate::runtime::Context;
+use crate::wire::LineageHash;
 
 /// The most peers that are remembered.
 const MOST: usize = 16;
@@ -14,19 +15,37 @@ const MOST: usize = 16;
 /// A peer is forgotten after this many reconnect intervals. It retries sooner if it still runs.
 const INTERVALS: u32 = 3;
 
+/// Why a peer is refused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Obstacle {
+    /// It supports no higher version than this.
+    Release(u8),
+    /// It runs the previous release, but this history has not risen to that release's version.
+    ClusterVersion(LineageHash),
+}
+
 #[derive(Debug)]
-pub(super) struct Peer {
+pub(crate) struct RefusedPeer {
     /// The other end of the stream.
-    pub(super) addr: SocketAddr,
-    pub(super) name: Option<Name>,
-    /// It supports no higher version.
-    pub(super) protocol: u8,
+    pub(crate) addr: SocketAddr,
+    pub(crate) name: Option<Name>,
+    pub(crate) obstacle: Obstacle,
     last: Time,
 }
 
-impl Peer {
-    /// Whether it may still run that release. Its record shows an upgrade immediately.
-    fn is_current(&self, required: u8, cx: &NodeState<'_>) -> bool {
+impl RefusedPeer {
+    /// Whether the obstacle may remain. The peer's record shows an upgrade immediately.
+    fn is_current(&self, agreed: &Replica, cx: &NodeState<'_>) -> bool {
+        let is_recent = cx.now.since(self.last) < cx.config.reconnect_interval * INTERVALS;
+        let required = agreed.required_version();
+        match self.obstacle {
+            Obstacle::Release(protocol) if protocol >= required => return false,
+            Obstacle::Release(_) => {}
+            Obstacle::ClusterVersion(lineage) => {
+                let has_risen = agreed.lineage_hash() == lineage && !agreed.version().is_obsolete();
+                return is_recent && !has_risen;
+            }
+        }
         let record = match &self.name {
             Some(name) => cx
                 .members
@@ -37,10 +56,9 @@ impl Peer {
             None => present_at(self.addr, cx),
         };
         match record.map(|of| &of.tags) {
-            _ if self.protocol >= required => false,
             Some(tags) if tags.is_older_than(required) => true,
-            Some(tags) if tags.profile().is_some() => false,
-            Some(_) | None => cx.now.since(self.last) < cx.config.reconnect_interval * INTERVALS,
+            Some(_) => false,
+            None => is_recent,
         }
     }
 }
@@ -54,30 +72,30 @@ fn present_at<'a>(addr: SocketAddr, cx: &NodeState<'a>) -> Option<&'a Record> {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct UnsupportedPeers(Vec<Peer>);
+pub(super) struct UnsupportedPeers(Vec<RefusedPeer>);
 
 impl UnsupportedPeers {
     pub(super) fn add(
         &mut self,
         addr: SocketAddr,
         name: Option<Name>,
-        protocol: u8,
+        obstacle: Obstacle,
         cx: &Context<'_>,
     ) {
         self.forget_past(cx);
         let cx = &cx.around();
         let name = name.or_else(|| Some(present_at(addr, cx)?.name.clone()));
-        let is_same = |of: &&mut Peer| {
+        let is_same = |of: &&mut RefusedPeer| {
             of.addr.ip() == addr.ip() && (name.is_none() || of.name.is_none() || of.name == name)
         };
         if let Some(known) = self.0.iter_mut().find(is_same) {
-            known.protocol = protocol;
+            known.obstacle = obstacle;
             (known.name, known.last) = (name.or(known.name.take()), cx.now);
         } else if self.0.len() < MOST {
-            self.0.push(Peer {
+            self.0.push(RefusedPeer {
                 addr,
                 name,
-                protocol,
+                obstacle,
                 last: cx.now,
             });
         }
@@ -85,21 +103,24 @@ impl UnsupportedPeers {
 
     pub(super) fn forget_past(&mut self, cx: &Context<'_>) {
         self.0
-            .retain(|of| of.is_current(cx.agreed.required_version(), &cx.around()));
+            .retain(|peer| peer.is_current(cx.agreed, &cx.around()));
     }
 
-    /// Whether a peer is too old for any cluster version.
+    /// Whether a peer is in a cluster that this node cannot join at any version.
     pub(super) fn has_obsolete(&self) -> bool {
-        self.0
-            .iter()
-            .any(|of| of.protocol < limits::OLDEST_PROTOCOL)
+        self.0.iter().any(|peer| match peer.obstacle {
+            Obstacle::Release(protocol) => protocol < limits::OLDEST_PROTOCOL,
+            Obstacle::ClusterVersion(_) => true,
+        })
     }
 
     pub(super) fn current<'a>(
         &'a self,
-        required: u8,
+        agreed: &'a Replica,
         cx: &'a NodeState<'_>,
-    ) -> impl Iterator<Item = &'a Peer> {
-        self.0.iter().filter(move |of| of.is_current(required, cx))
+    ) -> impl Iterator<Item = &'a RefusedPeer> {
+        self.0
+            .iter()
+            .filter(move |peer| peer.is_current(agreed, cx))
     }
 }

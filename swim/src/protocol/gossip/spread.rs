@@ -147,10 +147,9 @@ impl Gossip {
             true => limits::PLAIN_DATAGRAM_BYTES,
             false => buffer.len(),
         };
-        let version = cx.agreed.wire_version();
         let update = |id| updates::of_member(me, table.member(id));
         let write = |update: &Update<_, _>, buffer: &mut Vec<u8>| {
-            updates::encode(update, me, version, buffer);
+            updates::encode(update, me, buffer);
         };
         let limit = self.send_limit(cx);
         let added = self.queue.fill(buffer, room, limit, first, update, write);

@@ -90,7 +90,7 @@ fn absent(cx: &Context<'_>) -> BTreeSet<Name> {
         return BTreeSet::new();
     };
     let may_return = |name: &&Name| {
-        let profile = cx.record(name).and_then(|of| cx.agreed.profile_of(of));
+        let profile = cx.record(name).and_then(|record| record.tags.profile());
         profile.map(|of| of.intent) != Some(Intent::Retires)
     };
     let is_silent = |name: &&Name| {

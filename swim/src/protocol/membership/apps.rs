@@ -41,8 +41,7 @@ impl Membership {
         }
         let mut draft = self.local_apps.clone();
         let attachment = draft.attach(app, (health, note))?;
-        self.publish_apps(draft, cx)
-            .map_err(|_| AppError::TooLarge)?;
+        self.publish_apps(draft, cx);
         Ok(attachment)
     }
 
@@ -57,7 +56,8 @@ impl Membership {
         }
         let mut draft = self.local_apps.clone();
         let attachment = draft.attach_service(app, registration)?;
-        self.publish_apps(draft, cx).map(|()| attachment)
+        self.publish_apps(draft, cx);
+        Ok(attachment)
     }
 
     pub(crate) fn update_service(
@@ -120,28 +120,28 @@ impl Membership {
 
     pub(crate) fn set_draining(&mut self, is_draining: bool, cx: &mut Context<'_>) {
         self.local_apps.is_draining = is_draining;
-        self.republish_apps(self.local_apps.clone(), cx);
+        self.publish_apps(self.local_apps.clone(), cx);
     }
 
     pub(crate) fn set_maintenance(&mut self, is_on: bool, cx: &mut Context<'_>) {
         self.local_apps.is_in_maintenance = is_on;
-        self.republish_apps(self.local_apps.clone(), cx);
+        self.publish_apps(self.local_apps.clone(), cx);
     }
 
     pub(crate) fn set_grace(&mut self, grace: Duration, cx: &mut Context<'_>) {
         self.local_apps.grace = grace;
-        self.republish_apps(self.local_apps.clone(), cx);
+        self.publish_apps(self.local_apps.clone(), cx);
     }
 
     pub(super) fn set_held(&mut self, token: Token, is_held: bool, cx: &mut Context<'_>) {
         if self.local_apps.set_held(token, is_held) {
-            self.republish_apps(self.local_apps.clone(), cx);
+            self.publish_apps(self.local_apps.clone(), cx);
         }
     }
 
     pub(super) fn unlist_permanently(&mut self, cx: &mut Context<'_>) {
         self.local_apps.is_leaving = true;
-        self.republish_apps(self.local_apps.clone(), cx);
+        self.publish_apps(self.local_apps.clone(), cx);
     }
 
     pub(crate) fn end_app(
@@ -156,7 +156,7 @@ impl Membership {
         Ok(())
     }
 
-    /// Applies a change that takes no new slot.
+    /// Applies a change of the local apps, unless it fails.
     fn change_apps<T, E>(
         &mut self,
         change: impl FnOnce(&mut LocalApps) -> Result<T, E>,
@@ -164,26 +164,14 @@ impl Membership {
     ) -> Result<T, E> {
         let mut draft = self.local_apps.clone();
         let result = change(&mut draft)?;
-        self.republish_apps(draft, cx);
+        self.publish_apps(draft, cx);
         Ok(result)
     }
 
-    fn republish_apps(&mut self, draft: LocalApps, cx: &mut Context<'_>) {
-        let published = self.publish_apps(draft, cx);
-        published.expect("without a new slot, the summary is no longer than before");
-    }
-
-    /// Adopts a changed copy of the local apps, unless the tags leave no room for its summary.
-    pub(super) fn publish_apps(
-        &mut self,
-        mut draft: LocalApps,
-        cx: &mut Context<'_>,
-    ) -> Result<(), ServiceError> {
+    /// Adopts a changed copy of the local apps.
+    fn publish_apps(&mut self, mut draft: LocalApps, cx: &mut Context<'_>) {
         let (manifest, summary) = draft.render().unzip();
         let tags = self.me.tags.with_summary(summary.as_ref());
-        self.check_room(&tags, cx.agreed)
-            .map_err(|_| ServiceError::NoRoom)?;
-        self.omits_summary = false;
         let tags = self.with_profile(&tags, cx);
         self.local_apps = draft;
         // The record of a leaving member is final.
@@ -195,7 +183,6 @@ impl Membership {
             (self.me.apps, self.me.tags) = (self.local_apps.apps.clone(), tags);
             self.publish_urgently(cx);
         }
-        Ok(())
     }
 
     /// The apps of an instance: those in its record, and those in its manifest.

@@ -33,20 +33,16 @@ impl Membership {
     /// The record of a leaving member is final.
     pub(crate) fn set_tags(&mut self, tags: Tags, cx: &mut Context<'_>) {
         let tags = tags.visible().with_summary(self.me.tags.summary());
-        if self.check_room(&tags, cx.agreed).is_err() {
-            return;
-        }
         let tags = self.with_profile(&tags, cx);
         if self.stays(cx) && self.me.tags != tags {
             self.me.tags = tags;
             self.publish(self.me.incarnation.next(), cx);
             self.report_own(EventKind::Updated, cx);
-            self.restore_summary(cx);
         }
     }
 
-    /// Adds the profile and any departure, as far as the cluster version has room for them.
-    pub(super) fn with_profile(&mut self, tags: &Tags, cx: &mut Context<'_>) -> Tags {
+    /// Adds the profile and any departure.
+    pub(super) fn with_profile(&self, tags: &Tags, cx: &Context<'_>) -> Tags {
         let intent = match cx.agreed.voter().key() {
             _ if self.local_apps.is_leaving => Intent::Retires,
             Some(_) => Intent::Votes,
@@ -58,7 +54,7 @@ impl Membership {
             profile.is_prepared = cx.agreed.is_prepared();
         }
         let tags = tags.with_departure(self.departure.as_ref());
-        self.fit(&tags.with_profile(profile.as_ref()), cx)
+        tags.with_profile(profile.as_ref())
     }
 
     pub(crate) fn report_departure(&mut self, instance: Instance, cx: &mut Context<'_>) {
@@ -68,7 +64,7 @@ impl Membership {
 
     /// The leave message says more, so it need not wait until this has spread.
     pub(super) fn announce_stop(&mut self, cx: &mut Context<'_>) {
-        let tags = self.fit(&self.me.tags.with_stopping(true), cx);
+        let tags = self.me.tags.with_stopping(true);
         if self.stays(cx) && self.me.tags != tags {
             self.me.tags = tags;
             self.publish(self.me.incarnation.next(), cx);
@@ -78,8 +74,7 @@ impl Membership {
 
     /// Publishes the record's fields, if they have changed.
     pub(crate) fn refresh_profile(&mut self, cx: &mut Context<'_>) {
-        self.restore_summary(cx);
-        let tags = self.with_profile(&self.me.tags.clone(), cx);
+        let tags = self.with_profile(&self.me.tags, cx);
         if self.stays(cx) && self.me.tags != tags {
             self.me.tags = tags;
             self.publish_urgently(cx);
@@ -262,7 +257,7 @@ impl Membership {
             apps: Apps::default(),
             ..Record::clone(held)
         };
-        let notice = Notice::of_record(&later, &self.me.name, cx.agreed.wire_version());
+        let notice = Notice::of_record(&later, &self.me.name);
         cx.send_with(held.recipient(), Message::Gossip, Some(notice));
     }
 }

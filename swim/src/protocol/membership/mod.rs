@@ -7,8 +7,6 @@ mod health_check;
 mod local;
 mod local_apps;
 mod merge;
-#[path = "../../previous_release/own_record.rs"]
-mod previous_release;
 mod retention;
 mod stored;
 mod suspicion;
@@ -52,8 +50,6 @@ pub(crate) struct Membership {
     /// Set while members are merged that all others know already.
     is_copying: bool,
     local_apps: local_apps::LocalApps,
-    /// Whether the record lacks their summary, because the cluster version has no room for it.
-    pub(crate) omits_summary: bool,
     /// The apps of other members that are not in their records.
     unrecorded: HashMap<Name, (Instance, Apps)>,
     /// When this member last published a change that its leave message must not overtake.
@@ -86,7 +82,6 @@ impl Membership {
             unrecorded: HashMap::new(),
             published: None,
             unnoticed_pause: None,
-            omits_summary: false,
             admitted_as: None,
             departure: None,
             removed_at: None,

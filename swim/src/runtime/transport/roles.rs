@@ -18,7 +18,6 @@ impl Role {
                 Kind::Consensus,
                 Kind::Link,
                 Kind::Keys,
-                Kind::Speaks,
                 Kind::Call,
                 Kind::Meet,
             ],

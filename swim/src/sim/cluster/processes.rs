@@ -53,7 +53,7 @@ impl Cluster {
         }
         let departure = self
             .uncommitted_departure(&launch)
-            .filter(|_| !memory.stored.is_empty() && !self.plays_previous_release);
+            .filter(|_| !memory.stored.is_empty());
         let node = || {
             let (settings, identity) = (settings.clone(), identity.clone());
             let mut node = Node::with_settings(settings, identity, memory.clone(), seed, read)

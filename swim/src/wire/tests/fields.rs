@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use super::*;
 use crate::base::config::Timing;
-use crate::base::{Field, Fields, limits};
+use crate::base::{Field, Fields};
 use crate::history::{
     AgreedTiming, Change, Roster, ShortName, Signature, StateUpdate, Version, View, Voter, VoterId,
 };
-use crate::members::{Profile, Status, Summary};
+use crate::members::{Profile, Summary};
 use crate::wire::{Greeting, LineageHash, Versions};
 
 fn extended(fields: &Fields) -> Fields {
@@ -69,7 +69,7 @@ pub(super) fn samples() -> Vec<(String, Frame)> {
         dismissed: Some(name("n2")),
     };
     let instance = Instance(5);
-    let mut cut = roster.cut_of(
+    let mut cut = crate::history::Cut::of(
         vec![
             Change::Up {
                 name: name("n2"),
@@ -152,24 +152,13 @@ pub(super) fn samples() -> Vec<(String, Frame)> {
 }
 
 #[test]
-fn at_version_7_the_fields_of_a_record_travel_as_tags() {
-    let record = record(&Tags::default());
-    let sent = record.at_version(7, Status::Alive);
-    assert!(sent.tags.fields().is_none());
-    assert!(sent.tags.iter().eq([
+fn the_reserved_tags_of_earlier_releases_are_read_as_fields() {
+    let text = std::collections::BTreeMap::from([
         ("muster.protocol", "8,2000,6100,9,1000,2400,1,7,1,3"),
-        ("muster.services", "0123456789abcdefpw")
-    ]));
+        ("muster.services", "0123456789abcdefpw"),
+    ]);
     assert_eq!(
-        postcard::from_bytes(&postcard::to_allocvec(&sent).unwrap()),
-        Ok(record.clone())
+        postcard::from_bytes(&postcard::to_allocvec(&text).unwrap()),
+        Ok(record(&Tags::default()).tags)
     );
-}
-
-#[test]
-fn fields_that_do_not_fit_into_the_tags_are_dropped_only_for_an_absent_member() {
-    let full = Tags::new([("f", "x".repeat(limits::TAGS_BYTES - 1))]).unwrap();
-    let record = record(&full);
-    assert_eq!(*record.at_version(7, Status::Alive), record);
-    assert_eq!(record.at_version(7, Status::Unreachable).tags, full);
 }

@@ -93,6 +93,10 @@ fn vectors() -> Vec<Vector> {
         let file = format!("table-{file}");
         vectors.push(Vector { file, about, bytes });
     }
+    for (file, about, bytes) in crate::agreement::consensus_samples() {
+        let file = format!("consensus-{file}");
+        vectors.push(Vector { file, about, bytes });
+    }
     for (file, about, bytes) in crate::features::latency::samples() {
         let file = format!("latency-{file}");
         vectors.push(Vector { file, about, bytes });
@@ -326,11 +330,7 @@ fn frame_after(frame: &Frame) -> Option<Frame> {
             cluster,
             name: name("n1"),
         }),
-        Frame::WhoHas { .. } => Some(Frame::Speaks {
-            cluster,
-            protocol: 2,
-        }),
-        Frame::Speaks { .. } => Some(Frame::Call(CallMessage::Ask {
+        Frame::WhoHas { .. } => Some(Frame::Call(CallMessage::Ask {
             number: 70_000,
             stamp: 5_000_000_000,
         })),
@@ -425,7 +425,6 @@ fn frame_samples(frame: &Frame) -> Vec<(String, Frame)> {
         Frame::Keys { .. } => vec![("keys".to_owned(), frame.clone())],
         Frame::KeysHeld(_) => vec![("keys-held".to_owned(), frame.clone())],
         Frame::WhoHas { .. } => vec![("who-has".to_owned(), frame.clone())],
-        Frame::Speaks { .. } => vec![("speaks".to_owned(), frame.clone())],
         Frame::Welcome { .. } => vec![("welcome".to_owned(), frame.clone())],
         Frame::Greeting { .. } => [
             vec![("greeting".to_owned(), frame.clone())],

@@ -67,12 +67,7 @@ pub(super) fn message_after(message: &CoordinatorMessage) -> Option<CoordinatorM
         CoordinatorMessage::Found { .. } => Some(CoordinatorMessage::Grant { seq }),
         CoordinatorMessage::Grant { .. } => Some(CoordinatorMessage::View),
         CoordinatorMessage::View => Some(CoordinatorMessage::Form { seq, list: 77 }),
-        CoordinatorMessage::Form { .. } => Some(CoordinatorMessage::Profile {
-            seq,
-            instance: Instance(1_767_225_600_000_000),
-            text: "7,2000,6126,,1000,2400,0".to_owned(),
-        }),
-        CoordinatorMessage::Profile { .. } => None,
+        CoordinatorMessage::Form { .. } => None,
     }
 }
 
@@ -137,7 +132,6 @@ pub(super) fn message_samples(
         CoordinatorMessage::Grant { .. } => ("grant", plain(message)),
         CoordinatorMessage::View => ("view", plain(message)),
         CoordinatorMessage::Form { .. } => ("form", plain(message)),
-        CoordinatorMessage::Profile { .. } => ("profile", plain(message)),
     }
 }
 
@@ -392,7 +386,6 @@ pub(super) fn frame_samples(frame: &Frame) -> Vec<(String, Frame)> {
         | Frame::Keys { .. }
         | Frame::KeysHeld(_)
         | Frame::WhoHas { .. }
-        | Frame::Speaks { .. }
         | Frame::Greeting { .. }
         | Frame::LinkEnd { .. }
         | Frame::Welcome { .. }

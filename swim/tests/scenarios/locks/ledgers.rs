@@ -1,6 +1,6 @@
 //! The ledger of a lock.
 
-use muster_swim::LockLedgerError::{Full, Interrupted, Lost, NotHolder, TooOld};
+use muster_swim::LockLedgerError::{Full, Interrupted, Lost, NotHolder};
 use muster_swim::LockLedgerRequest::{Delete, Read};
 use muster_swim::sim::{Cluster, Pid};
 use muster_swim::{LockLedgerError, LockLedgerRequest, Name, NewLock, Token, limits};
@@ -196,11 +196,10 @@ fn a_full_table_refuses_a_new_ledger_and_names_the_oldest() {
 }
 
 #[test]
-fn a_downgrade_deletes_the_ledgers_of_locks() {
+fn a_downgrade_keeps_the_ledgers_of_locks() {
     let (mut cluster, pids) = formed(1, 3);
     assert_eq!(turn(&mut cluster, pids[1], write("1")), EMPTY);
     cluster.set_downgrade(pids[0], true);
     cluster.run_for(secs(10));
-    assert_eq!(turn(&mut cluster, pids[1], Read), Err(TooOld));
-    assert_eq!(stored(&cluster), 0);
+    assert_eq!(turn(&mut cluster, pids[1], Read), Ok("1".into()));
 }

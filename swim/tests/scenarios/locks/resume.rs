@@ -104,12 +104,8 @@ fn a_lock_survives_a_restart_of_any_agent_and_nobody_else_gets_it() {
 
 #[test]
 fn a_handover_neither_lengthens_nor_shortens_a_lease_that_is_not_resumed() {
-    for (seed, protocol) in [(0, 8), (1, 8), (2, 7), (3, 7)] {
-        let (mut cluster, pids) = crate::verdicts::agreed_with(seed, 5, |at| {
-            let mut launch = muster_swim::sim::Launch::numbered(at);
-            launch.config.protocol = protocol;
-            launch
-        });
+    for seed in 0..2 {
+        let (mut cluster, pids) = agreed(seed, 5);
         cluster.run_for(secs(30));
         let leader = coordinator(&cluster).unwrap();
         let at = [leader, follower(&cluster, &pids)][seed as usize % 2];
@@ -124,23 +120,14 @@ fn a_handover_neither_lengthens_nor_shortens_a_lease_that_is_not_resumed() {
         }
         until_held(&mut cluster, other, waiter, 10_000).expect("the lease expires");
         assert!(cluster.now() >= holder.until, "seed {seed}");
-        // The handover of release 0.5 lacks the times.
         let late = cluster.now() - holder.until;
-        assert_eq!(late < ms(700), protocol == 8, "seed {seed}: {late:?}");
+        assert!(late < ms(700), "seed {seed}: {late:?}");
     }
 }
 
 #[test]
 fn a_pause_and_its_end_survive_an_immediate_crash_of_the_only_agent() {
-    [7, 8].into_iter().for_each(crash_after_pauses);
-}
-
-fn crash_after_pauses(protocol: usize) {
-    let (mut cluster, pids) = crate::verdicts::agreed_with(1, 1, |at| {
-        let mut launch = muster_swim::sim::Launch::numbered(at);
-        launch.config.protocol = protocol;
-        launch
-    });
+    let (mut cluster, pids) = agreed(1, 1);
     let (mut pid, mut holder) = (pids[0], acquire(&mut cluster, pids[0]));
     for (time, is_paused) in [(secs(60), true), (secs(0), false)] {
         let ticket = cluster.pause_lock(pid, super::leads(), time);

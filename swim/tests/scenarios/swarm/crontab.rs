@@ -7,7 +7,7 @@ use std::time::Duration;
 use muster_swim::sim::{Cluster, Condition, Dice, Pid};
 use muster_swim::{
     Lineage, LockEntry, LockEntryKind, LockId, LockTicket, LockUpdate, Name, NewLock, RunDecision,
-    RunOutcome, Time, Token, limits,
+    RunOutcome, Time, Token,
 };
 
 use crate::support::*;
@@ -52,8 +52,6 @@ pub(super) struct Crontab {
     jobs: Vec<Job>,
     next: Time,
     promises: BTreeMap<(Lineage, Name), Promises>,
-    /// Nothing is promised with the previous release.
-    pub(super) is_mixed: bool,
 }
 
 impl Crontab {
@@ -65,7 +63,6 @@ impl Crontab {
             jobs: Vec::new(),
             next: Time::ZERO,
             promises: BTreeMap::new(),
-            is_mixed: false,
         })
     }
 
@@ -114,10 +111,7 @@ impl Crontab {
 
     fn add_job(&mut self, name: &str, cluster: &mut Cluster) {
         let mut hosts = cluster.up();
-        hosts.retain(|pid| {
-            *cluster.condition(*pid) == Condition::Running
-                && cluster.node(*pid).cluster_version().number == limits::PROTOCOL
-        });
+        hosts.retain(|pid| *cluster.condition(*pid) == Condition::Running);
         let Some(pid) = super::actions::one_of(&hosts, &mut self.dice) else {
             return;
         };
@@ -144,9 +138,6 @@ impl Crontab {
 
     fn follow(&mut self, cluster: &mut Cluster) {
         for mut job in std::mem::take(&mut self.jobs) {
-            if self.is_mixed {
-                self.promises.clear();
-            }
             let is_running = *cluster.condition(job.pid) == Condition::Running;
             let is_same_history =
                 cluster.node(job.pid).mark().map(|of| of.lineage) == Some(job.lineage);
@@ -157,9 +148,6 @@ impl Crontab {
             } else if let Some(lock) = job.lock.filter(|_| is_running) {
                 cluster.unlock(job.pid, lock);
             }
-        }
-        if self.is_mixed {
-            self.promises.clear();
         }
     }
 
@@ -185,9 +173,7 @@ impl Crontab {
                 let Some(answer) = cluster.take_lock_entries(pid, *ticket) else {
                     return true;
                 };
-                if let Ok(entries) = answer
-                    && !self.is_mixed
-                {
+                if let Ok(entries) = answer {
                     for (kind, token) in promised {
                         assert!(
                             entries

@@ -17,7 +17,7 @@ use crate::history::{
     self, Cause, Condition, Dormant, Kind, Millis, Record, format_time, parse_time,
     subject_of_condition,
 };
-use crate::problems::{Pages, ProblemPage, Rank, encoded_size};
+use crate::problems::{Pages, ProblemPage, Rank};
 use crate::{problems, shapes};
 
 /// How often the coordinator looks.
@@ -48,9 +48,7 @@ pub(crate) enum DismissError {
         "there is no problem {0:?} that can be dismissed; `muster problems` lists the IDs, and only service-down, lock-vacant, shards-unowned and shards-failing can"
     )]
     Unknown(String),
-    #[error(
-        "no coordinator answers, or it is older than release 0.5; see `muster status`, and try again"
-    )]
+    #[error("no coordinator answers; see `muster status`, and try again")]
     NoCoordinator,
 }
 
@@ -356,17 +354,9 @@ impl Handle {
     pub(super) fn answer(&self, need: &Need) -> Answer {
         let is_leading = self.read(|node| node.decides(self.clock().now()));
         match need {
-            Need::Records | Need::Receipt => Answer::Done,
-            Need::Page(_) | Need::Conditions | Need::Dismissal(_) if !is_leading => {
-                Answer::NotLeading
-            }
+            Need::Records | Need::Receipt | Need::Conditions => Answer::Done,
+            Need::Page(_) | Need::Dismissal(_) if !is_leading => Answer::NotLeading,
             Need::Page(from) => Answer::Page(self.page(from.as_ref(), ROOM)),
-            Need::Conditions => {
-                let truncation = problems::of_truncation();
-                let mut page = self.page(None, ROOM - encoded_size(&truncation));
-                page.problems.extend(page.next.map(|_| truncation));
-                Answer::Conditions(page.problems)
-            }
             Need::Dismissal(id) => self.dismiss_here(id),
         }
     }
@@ -451,9 +441,7 @@ impl Handle {
         match self.exchange(Need::Dismissal(id.to_owned())).await {
             Some(Answer::Done) => Ok(()),
             Some(Answer::Unknown) => Err(DismissError::Unknown(id.to_owned())),
-            Some(Answer::NotLeading | Answer::Conditions(_) | Answer::Page(_)) | None => {
-                Err(DismissError::NoCoordinator)
-            }
+            Some(Answer::NotLeading | Answer::Page(_)) | None => Err(DismissError::NoCoordinator),
         }
     }
 

@@ -6,7 +6,6 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant, SystemTime};
 
-use muster_client::shapes::OpenProblem;
 use muster_swim::{Name, Node, OfferId, RecordsMessage, State, ViewPosition, limits};
 use serde::{Deserialize, Serialize};
 use smol::channel::{Sender, bounded};
@@ -45,7 +44,7 @@ struct Request {
     /// What the sender wants instead of records.
     #[serde(default)]
     instead: Option<Need>,
-    /// Replaces `instead` with a need that release 0.5 could not parse.
+    /// Release 0.6 sends this in addition, and it then replaces `instead`.
     #[serde(default)]
     preferred: Option<Need>,
     /// The records that only the sender has.
@@ -84,7 +83,7 @@ pub(super) enum Need {
     Receipt,
     /// From the coordinator, like the following: one page of its problems.
     Page(Option<Rank>),
-    /// The form of that in release 0.5, which has only one page.
+    /// Release 0.6 sends this with a preferred need, so it is never answered.
     Conditions,
     Dismissal(String),
 }
@@ -93,7 +92,6 @@ pub(super) enum Need {
 pub(super) enum Answer {
     Done,
     Page(ProblemPage),
-    Conditions(Vec<OpenProblem>),
     Unknown,
     NotLeading,
 }
@@ -284,17 +282,13 @@ impl Voter {
         let recorder = handle.recorder();
         let reports = recorder.store.reports(self.reported, REPORT_ROOM);
         self.reporting = reports.until;
-        let (instead, preferred) = match need {
-            Need::Records => (None, None),
-            Need::Page(_) => (Some(Need::Conditions), Some(need.clone())),
-            Need::Receipt | Need::Conditions | Need::Dismissal(_) => (Some(need.clone()), None),
-        };
+        let instead = (*need != Need::Records).then(|| need.clone());
         let body = to_json(&Request {
             name: handle.read(|node| node.identity().name.to_string()),
             after: self.fetched,
             coverage: handle.read(|node| recorder.witnessed(node.effective_settings())),
             instead,
-            preferred,
+            preferred: None,
             clock: SenderClock::of(&reports),
             reports: reports.lines.into_iter().map(str::to_owned).collect(),
         });

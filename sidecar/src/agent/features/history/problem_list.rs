@@ -5,10 +5,10 @@ use std::time::{Duration, Instant};
 
 use muster_client::shapes::OpenProblem;
 
-use super::exchange::{Answer, Need, ROOM};
+use super::exchange::{Answer, Need};
 use crate::agent::handle::{Feature, Handle};
 use crate::history::Condition;
-use crate::problems::{self, TRUNCATED, encoded_size};
+use crate::problems::{self, TRUNCATED};
 
 /// The most pages that are fetched for a client. One has about 80 problems.
 const PAGES: usize = 16;
@@ -92,14 +92,6 @@ async fn collect<F: Future<Output = Option<Answer>>>(
                     return Some(list);
                 }
             }
-            // Release 0.5 silently drops a quarter of its list until the rest fits.
-            Some(Answer::Conditions(only)) => {
-                list = only;
-                if list.iter().map(encoded_size).sum::<usize>() <= ROOM / 2 {
-                    return Some(list);
-                }
-                break;
-            }
             Some(Answer::Done | Answer::Unknown | Answer::NotLeading) | None => break,
         }
     }
@@ -114,6 +106,7 @@ async fn collect<F: Future<Output = Option<Answer>>>(
 mod tests {
     use std::future::ready;
 
+    use super::super::exchange::ROOM;
     use super::*;
     use crate::history::format_time;
     use crate::problems::Pages;
@@ -148,15 +141,6 @@ mod tests {
             assert_eq!((list.complete, list.problems == all), (is_whole, is_whole));
             assert_eq!(list.headline.starts_with("At least"), !is_whole);
             assert!(list.problems.contains(&all[199]));
-        }
-    }
-
-    #[test]
-    fn a_long_list_from_the_previous_release_may_be_truncated() {
-        for (count, is_truncated) in [(0, false), (20, false), (45, true)] {
-            let ask = |_| ready(Some(Answer::Conditions(outages(count))));
-            let list = smol::block_on(collect(PAGES, ask)).unwrap();
-            assert_eq!(problems::is_truncated(&list), is_truncated);
         }
     }
 }

@@ -4,6 +4,7 @@ use std::ffi::OsStr;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use muster_client::shapes::StatusReport;
 use muster_client::{AsyncClient, Error, WantedLock};
 use muster_swim::limits::FAILURE_BYTES;
 use smol::Timer;
@@ -11,7 +12,7 @@ use smol::future::{or, pending};
 
 use super::cron::UNDECIDED;
 use super::outcome::{Acquired, NotAcquired};
-use super::{Job, LockArgs, previous_release};
+use super::{Job, LockArgs};
 use crate::cli::output::messages;
 use crate::cli::output::notice;
 use crate::cli::output::table::printable;
@@ -25,6 +26,9 @@ const DRAIN_CHECK: Duration = Duration::from_millis(500);
 
 const EARLIER_AGENT: &str = "--priority and a --stop-timeout near or above 30s need an agent of \
     release 0.5: upgrade the agent, or restart it after its upgrade";
+
+const AGENT_WITHOUT_RUNS: &str = "--min-hold needs an agent of release 0.6 or later: upgrade the \
+    agent, or restart it after its upgrade";
 
 /// Why one attempt failed.
 enum Failed {
@@ -50,7 +54,7 @@ impl From<Error> for Failed {
             Failed::Undecided(text)
         } else if error.is_transient() {
             Failed::Restarting(text)
-        } else if error.is_problem("drained") || previous_release::is_drained(&error) {
+        } else if error.is_problem("drained") {
             Failed::PassedOver(text)
         } else if error.is_problem("lock-held") {
             Failed::Final(NotAcquired::TimedOut(text))
@@ -91,7 +95,7 @@ async fn request(
     };
     // If every host skipped a job because none knew of another holder, it would not run at all.
     let needs_answer = || cron.is_some_and(|cron| since.elapsed() < cron.patience());
-    let (mut needs_settings, mut is_delayed) = (true, false);
+    let mut needs_settings = true;
     loop {
         if let Some(cron) = cron.filter(|_| needs_settings)
             && let Ok(client) = AsyncClient::find(socket)
@@ -99,13 +103,13 @@ async fn request(
         {
             waiting.has_seen_agent = true;
             cron.note_settings(&report);
-            waiting.is_cron = previous_release::has_runs(&report);
-            // An agent before release 0.5 has neither this field nor that option.
-            waiting.answer_by = report.longest_lease_ms.map(|_| since + cron.patience());
+            if !commits_runs(&report) {
+                return Err(NotAcquired::Refused(AGENT_WITHOUT_RUNS.into()));
+            }
+            waiting.answer_by = Some(since + cron.patience());
         }
         let outcome = waiting.attempt_while_unchanged(socket, job, left()).await;
         let is_undecided = matches!(outcome, Err(Failed::Undecided(_)));
-        is_delayed |= is_undecided;
         waiting.has_seen_agent |= is_undecided && cron.is_some();
         // An agent that has just started may not have known the cluster's timing.
         needs_settings = is_undecided
@@ -138,10 +142,6 @@ async fn request(
                 return Err(NotAcquired::PassedOver(why));
             }
             Err(Failed::Undecided(why) | Failed::PassedOver(why)) => return Err(not_started(why)),
-            Err(Failed::Final(NotAcquired::TimedOut(_)))
-                if is_delayed
-                    && needs_answer()
-                    && !previous_release::is_settled(&args.name, socket).await => {}
             // The holder may be this job's own earlier request, whose release is under way.
             Err(Failed::Final(NotAcquired::TimedOut(_)))
                 if needs_answer() && cron.is_some_and(|of| of.has_unstarted_run()) => {}
@@ -165,11 +165,14 @@ async fn request(
     }
 }
 
+/// Whether the agent knows the requests of cron jobs. Only they keep a job from running twice.
+fn commits_runs(report: &StatusReport) -> bool {
+    report.longest_lease_ms.is_some() && !report.status.version.starts_with("0.5.")
+}
+
 #[derive(Default)]
 struct Waiting {
     has_seen_agent: bool,
-    /// Whether the request is marked as that of a cron job.
-    is_cron: bool,
     last_report: String,
     /// The result of `--eligible`, if that has just run.
     eligibility: Option<Result<(), String>>,
@@ -269,7 +272,7 @@ impl Waiting {
         if let Some(why) = &self.ineligible {
             wanted = wanted.ineligible(why.chars().take(FAILURE_BYTES).collect::<String>());
         }
-        if self.is_cron {
+        if args.min_hold.is_some() {
             wanted = wanted.for_cron_job();
         }
         if let Some(time) = args.time_to_stop() {

@@ -10,8 +10,8 @@ use muster_client::{AsyncClient, Error};
 use smol::Timer;
 use smol::future::or;
 
+use super::LockArgs;
 use super::outcome::{Acquired, NotAcquired};
-use super::{LockArgs, previous_release};
 use crate::cli::output::{messages, notice};
 use crate::cli::support::retry::RETRY_INTERVAL;
 use crate::cli::wrapper::supervisor::REPORT_TIMEOUT;
@@ -35,7 +35,6 @@ pub(super) struct Cron<'a> {
     unstarted: Cell<Option<u64>>,
     /// An earlier such run, which stays the last one until the next is committed.
     withdrawn: Cell<Option<u64>>,
-    is_committed: Cell<bool>,
 }
 
 impl Cron<'_> {
@@ -47,7 +46,6 @@ impl Cron<'_> {
             patience: Cell::new(UNDECIDED),
             unstarted: Cell::new(None),
             withdrawn: Cell::new(None),
-            is_committed: Cell::new(false),
         })
     }
 
@@ -95,20 +93,12 @@ impl Cron<'_> {
         let answer = loop {
             match client.ask(&request).await {
                 Ok(answer) => break answer,
-                Err(error) if previous_release::lacks_runs(&error) => {
-                    self.unstarted.set(None);
-                    self.is_committed.set(false);
-                    let age = self.due.map(|due| since_boot().saturating_sub(due));
-                    let times = (age.unwrap_or_default(), self.min_hold);
-                    return previous_release::check_delay(held, times, client).await;
-                }
                 // Even a refusal can pass: a restarted agent may not have resumed the lock yet.
                 Err(error) => *obstacle = messages::describe(&error),
             }
             Timer::after(RETRY_INTERVAL).await;
         };
         if answer.decision == "start" {
-            self.is_committed.set(true);
             return Ok(());
         }
         self.unstarted.set(earlier);
@@ -144,31 +134,23 @@ impl Cron<'_> {
     /// Reports the command's exit status. Keep the lock renewed meanwhile.
     pub(super) async fn report_exit(&self, client: &AsyncClient, token: u64, status: u8) {
         let request = operations::end_run((self.name, token), "exited", Some(status));
-        if self.is_committed.get()
-            && !matches!(
-                within(self.patience(), retry(client, request)).await,
-                Some(Ok(()))
-            )
-        {
+        if !matches!(
+            within(self.patience(), retry(client, request)).await,
+            Some(Ok(()))
+        ) {
             notice!("the exit status was not recorded, so the run may be shown as interrupted");
         }
     }
 
     /// If this report is lost, the coordinator comes to the same conclusion.
     pub(super) async fn report_interruption(&self, client: &AsyncClient, token: u64) {
-        if self.is_committed.get() {
-            let request = operations::end_run((self.name, token), "interrupted", None);
-            within(REPORT_TIMEOUT, client.ask(&request)).await;
-        }
+        let request = operations::end_run((self.name, token), "interrupted", None);
+        within(REPORT_TIMEOUT, client.ask(&request)).await;
     }
 
     /// Waits for the rest of `--min-hold`.
-    pub(super) async fn linger(&self, client: &AsyncClient, token: u64, ran_for: Duration) {
+    pub(super) async fn linger(&self, ran_for: Duration) {
         Timer::after(self.min_hold.saturating_sub(ran_for)).await;
-        if !self.is_committed.get() {
-            let known = previous_release::until_known((self.name, token), client);
-            within(self.patience(), known).await;
-        }
     }
 
     /// Records that this process gives up without having started its command.

@@ -282,7 +282,7 @@ async fn finish_run(
     };
     let finished = async {
         cron.report_exit(client, token, status).await;
-        let lingered = cron.linger(client, token, started.elapsed());
+        let lingered = cron.linger(started.elapsed());
         or(lingered, async { _ = lost.recv().await }).await;
     };
     or(renewals, finished).await;

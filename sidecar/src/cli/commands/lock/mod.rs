@@ -6,7 +6,6 @@ mod endpoint;
 mod failover;
 mod hold;
 mod outcome;
-mod previous_release;
 
 use std::ffi::OsString;
 use std::net::{IpAddr, Ipv4Addr};

@@ -14,7 +14,7 @@ use std::time::Duration;
 use super::callee::{CallerId, SILENT_CALLERS};
 use super::{CallContext, CallOutcome, Calls, NotDone, OfferId};
 use crate::base::{Time, limits};
-use crate::members::{Member, Name, NameHash};
+use crate::members::{Name, NameHash};
 use crate::runtime::{Sender, ToFeatures, Urgency};
 use crate::wire::{CallPart, Message, PartKind, Route};
 use parts::Incomplete;
@@ -124,9 +124,7 @@ impl Calls {
         let Some((to, call)) = self.caller.open_call(number) else {
             return;
         };
-        let me = cx.members.get(cx.me.name.as_str());
-        let peer = cx.members.get(to.as_str()).filter(|_| *to != cx.me.name);
-        if me.is_some_and(takes_datagrams) && peer.is_some_and(takes_datagrams) {
+        if recipient(to, cx).is_some() {
             let key = (to.clone(), call.topic.clone(), urgency);
             let open = self.urgent.open.entry(key).or_default();
             let may_overtake = urgency != Urgency::Change || open.is_empty();
@@ -344,19 +342,10 @@ fn answered(body: Vec<u8>) -> CallOutcome {
     CallOutcome::Answered { status: 0, body }
 }
 
-fn takes_datagrams(member: &Member) -> bool {
-    !member
-        .statement
-        .record
-        .tags
-        .is_older_than(crate::limits::OLDEST_PROTOCOL)
-}
-
-/// Where to send datagrams for another member, if it understands them.
+/// Where to send datagrams for another member.
 fn recipient(name: &Name, cx: &CallContext<'_>) -> Option<(NameHash, SocketAddr)> {
-    let member = cx.members.get(name.as_str());
-    let member = member.filter(|member| takes_datagrams(member) && *name != cx.me.name)?;
-    Some(member.statement.record.recipient())
+    let record = &cx.members.get(name.as_str())?.statement.record;
+    (*name != cx.me.name).then(|| record.recipient())
 }
 
 /// The direct path to a member, and paths through random relays.
@@ -365,7 +354,7 @@ fn paths(to: &Name, relays: usize, cx: &mut CallContext<'_>) -> Vec<Path> {
     // A member that was cut off suspects healthy ones, so suspects are relays too.
     let relays = members.random_present(relays, cx.rng, |member| {
         let name = &member.statement.record.name;
-        takes_datagrams(member) && name != to && *name != me.name
+        name != to && *name != me.name
     });
     let relays = relays
         .into_iter()

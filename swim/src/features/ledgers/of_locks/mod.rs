@@ -36,7 +36,6 @@ pub(crate) struct LockLedgers {
     timers: Timers<Name>,
     collector: Collector,
     /// Whether the cluster version had an agreed table at the last change.
-    had_table: bool,
     answers: VecDeque<(Operation, Answer)>,
 }
 
@@ -79,9 +78,7 @@ impl Feature for LockLedgers {
     }
 
     fn handle_change(&mut self, change: &Change, cx: &mut FeatureContext<'_>) {
-        let had_table = std::mem::replace(&mut self.had_table, cx.agreed.version().has_fields());
-        // A downgrade deletes the records.
-        if had_table && !self.had_table || *change == Change::NewInstance {
+        if *change == Change::NewInstance {
             self.store.handle_new_instance(cx);
             self.store.resumed.clear();
         } else if !matches!(change, Change::AppGone(_)) {
@@ -124,7 +121,6 @@ impl LockLedgers {
             queues: BTreeMap::new(),
             timers: Timers::default(),
             collector: Collector::default(),
-            had_table: false,
             answers: VecDeque::new(),
         }
     }

@@ -149,9 +149,6 @@ impl Operation {
         opened: &mut Opened,
         cx: &mut FeatureContext<'_>,
     ) -> Progress {
-        if cx.agreed.roster().is_some() && !cx.agreed.version().has_fields() {
-            return Progress::Done(Err(LockLedgerError::TooOld));
-        }
         if let Some(progress) = self.time_out(store, cx) {
             return progress;
         }

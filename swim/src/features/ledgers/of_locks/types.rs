@@ -39,7 +39,7 @@ pub enum LockLedgerError {
          contents and write them"
     )]
     Lost,
-    /// The cluster has the version of release 0.5.
+    /// Never returned, because every supported cluster version has these ledgers.
     #[error(
         "the ledger of a lock needs release 0.6 on all members: `muster status` shows what holds \
          back the cluster version"

@@ -34,7 +34,7 @@ pub(super) struct Asker {
 }
 
 impl Asker {
-    /// Without an origin, the sender may only be repeating another member's request.
+    /// Only a request that creates an entry has an origin.
     pub(super) fn of(from: &Sender, origin: Option<Origin>) -> Asker {
         Asker {
             member: origin.as_ref().map(|_| from.member.clone()),
@@ -73,8 +73,6 @@ pub(super) enum Committed {
     Respond(OfferId, Response),
     /// An entry of this lock takes effect.
     Steer(Name),
-    /// The cluster has no agreed table any more.
-    Downgrade,
 }
 
 /// The entries of one kind.
@@ -94,8 +92,6 @@ struct Section {
 pub(super) struct Entries {
     /// The epoch for which they were loaded.
     epoch: Option<Epoch>,
-    /// False at the cluster version of release 0.5, where they stay in RAM.
-    are_agreed: bool,
     sections: [Section; Kind::ALL.len()],
     ledgers: BTreeMap<Name, LedgerRecord>,
     /// What waits for all writes up to a number, of any kind.
@@ -116,30 +112,9 @@ impl Entries {
         self.epoch.is_some()
     }
 
-    /// Follows the epoch and the cluster version. Returns whether it has loaded the entries.
+    /// Follows the epoch. Returns whether it has loaded the entries.
     pub(super) fn follow(&mut self, epoch: Epoch, cx: &LeaseContext<'_>) -> bool {
-        let were_agreed = std::mem::replace(&mut self.are_agreed, cx.has_table());
-        let before = self.epoch.replace(epoch);
-        match (were_agreed, self.are_agreed) {
-            (false, false) => {}
-            (true, true) if before == self.epoch => {}
-            (true, false) => {
-                self.queue.clear();
-                self.ledgers.clear();
-                (self.proposed, self.committed) = (self.written, self.written);
-                self.after_commit(Kind::Pause, Committed::Downgrade);
-            }
-            (false, true) if before.is_some() => {
-                let all: Vec<Stored> = Kind::ALL
-                    .iter()
-                    .flat_map(|kind| self.all(*kind))
-                    .cloned()
-                    .collect();
-                all.into_iter().for_each(|of| self.amend(of));
-            }
-            (_, true) => return self.load(epoch, cx),
-        }
-        false
+        self.epoch != Some(epoch) && self.load(epoch, cx)
     }
 
     /// The epoch's cut follows all earlier writes that will ever be committed.
@@ -147,7 +122,6 @@ impl Entries {
         let (table, unanswered) = (cx.agreed.table(), self.take_unanswered());
         *self = Entries {
             epoch: table.is_complete().then_some(epoch),
-            are_agreed: true,
             ..Entries::default()
         };
         for offer in unanswered {
@@ -269,13 +243,11 @@ impl Entries {
     }
 
     fn write(&mut self, kind: u8, name: &Name, value: Vec<u8>) {
-        if self.are_agreed {
-            self.written += 1;
-            self.queue.push_back(Row {
-                key: (kind, name.clone()),
-                value,
-            });
-        }
+        self.written += 1;
+        self.queue.push_back(Row {
+            key: (kind, name.clone()),
+            value,
+        });
     }
 
     pub(super) fn after_commit(&mut self, kind: Kind, then: Committed) {
@@ -312,7 +284,7 @@ impl Entries {
         waiting
             .filter_map(|(_, then)| match then {
                 Committed::Respond(offer, _) => Some(offer),
-                Committed::Steer(_) | Committed::Downgrade => None,
+                Committed::Steer(_) => None,
             })
             .collect()
     }

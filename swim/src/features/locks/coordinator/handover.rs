@@ -162,11 +162,7 @@ impl Table {
                     by: holder.by.requester.clone(),
                     request: holder.by.request,
                     token: holder.token,
-                    left_ms: cx
-                        .agreed
-                        .version()
-                        .has_fields()
-                        .then(|| millis(holder.expires.since(cx.now)).saturating_add(1)),
+                    left_ms: Some(millis(holder.expires.since(cx.now)).saturating_add(1)),
                 });
             if held.is_none() && !(includes_free && *is_known) {
                 continue;

@@ -15,9 +15,6 @@ impl Table {
         request: RecordRequest,
         cx: &LeaseContext<'_>,
     ) -> Result<RecordAnswer, Refusal> {
-        if !cx.has_table() {
-            return Err(Refusal::Invalid);
-        }
         let current = self.entries.ledgers().get(name).cloned();
         if let RecordRequest::Read(Some(token)) | RecordRequest::Swap { token, .. } = request {
             let holder = self.holder(name).map(|of| of.token);

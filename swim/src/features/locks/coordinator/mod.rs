@@ -9,8 +9,6 @@ mod ledgers;
 mod listing;
 mod moves;
 mod pages;
-#[path = "../../../previous_release/shared_pauses.rs"]
-mod previous_release;
 mod runs;
 mod steering;
 mod succession;
@@ -33,8 +31,6 @@ use crate::base::Timers;
 use crate::features::leases::{LeaseContext, RESPONSE_TIMEOUT, millis};
 use crate::members::Name;
 use crate::runtime::{Deadline, Sender, Urgency};
-
-pub(super) use pages::Form;
 
 /// The purpose of an outgoing call, which determines how its outcome is handled.
 #[derive(Debug)]
@@ -105,10 +101,10 @@ impl Coordinator {
                 Ok(Some(Response::Done))
             }
             Request::Watch { since, after: None } => {
-                return self.on_watch((from.offer, Form::Paged), since, cx);
+                return self.on_watch(from.offer, since, cx);
             }
             Request::Watch { after, .. } => match self.active_table(cx) {
-                Ok(table) => return Some(table.encode_page(table.held_page(after), Form::Paged)),
+                Ok(table) => return Some(table.encode_page(table.held_page(after))),
                 Err(refusal) => Err(refusal),
             },
             request => self.on_request(request, asker, cx),
@@ -151,7 +147,7 @@ impl Coordinator {
                     .table()
                     .pauses_of(wants.iter().map(|of| &of.0.name), cx);
                 let response = self.on_wants((&from, is_drained), wants, cx);
-                steering::with_pauses(response, (&from.name, pauses), cx)
+                steering::with_pauses(response, pauses)
             }
             Request::Resume { from, wants } => {
                 let pauses = self.table().pauses_of(wants.iter().map(|of| &of.name), cx);
@@ -162,11 +158,7 @@ impl Coordinator {
                     None => Stand::Lost(LostCause::Leaving),
                 };
                 let stands = wants.into_iter().map(stand).collect();
-                steering::with_pauses(
-                    Response::Stand { lease_ms, stands },
-                    (&from.name, pauses),
-                    cx,
-                )
+                steering::with_pauses(Response::Stand { lease_ms, stands }, pauses)
             }
             Request::Renew { tokens, .. } if self.table().awaits_claims(&tokens, cx.now) => {
                 Response::Refused(Refusal::NotLeading)
@@ -217,11 +209,8 @@ impl Coordinator {
                 token,
                 failure,
                 for_ms,
-                pause,
-            } => {
-                self.table().import_pauses(pause, cx);
-                self.on_failing((name, token), (failure, for_ms), cx)
-            }
+                ..
+            } => self.on_failing((name, token), (failure, for_ms), cx),
             Request::Ledger { name, request } => {
                 let table = self.table();
                 let answer = Response::Ledger(table.on_ledger_request(&name, request, cx)?);
@@ -260,8 +249,7 @@ impl Coordinator {
                 let pauses = self.table().pause(name, for_ms, &asker, cx)?;
                 return Ok(self.defer(Kind::Pause, &asker, Response::Pauses(pauses)));
             }
-            Request::Pauses(reported) => {
-                self.table().import_pauses(reported, cx);
+            Request::Pauses(_) => {
                 let all = self.table().all_pauses(cx);
                 return Ok(self.defer(Kind::Pause, &asker, Response::Pauses(all)));
             }
@@ -309,10 +297,6 @@ impl Coordinator {
                     self.table().enforce(&name, cx);
                     self.notify_holder_of_pause(&name, cx);
                     self.notify_of_move(&name, cx);
-                }
-                Committed::Downgrade => {
-                    let table = self.table();
-                    table.spread_pauses(&table.all_pauses(cx), cx);
                 }
             }
         }

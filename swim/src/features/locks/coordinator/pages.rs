@@ -18,20 +18,11 @@ use crate::members::Name;
 /// The room for all but the changes of a page.
 const HEAD_BYTES: usize = 64 + ENDINGS * (limits::FAILURE_BYTES + 16);
 
-/// The responses that a watcher understands.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Form {
-    /// For release 0.5: only the first page of the held locks.
-    Unpaged,
-    #[default]
-    Paged,
-}
-
 impl Coordinator {
     /// Registers a member's long poll for the changes after `since`.
     pub(crate) fn on_watch(
         &mut self,
-        poll: (OfferId, Form),
+        poll: OfferId,
         since: Option<(Epoch, u64)>,
         cx: &mut LeaseContext<'_>,
     ) -> Option<Vec<u8>> {
@@ -52,19 +43,15 @@ impl Coordinator {
             return;
         };
         let mut bodies = BTreeMap::new();
-        for (offer, form, seen) in table.watchers.take_behind(table.changes.last()) {
-            let body = bodies.entry((seen, form));
-            let body = body.or_insert_with(|| table.encode_page(table.page_after(seen), form));
+        for (offer, seen) in table.watchers.take_behind(table.changes.last()) {
+            let body = bodies.entry(seen);
+            let body = body.or_insert_with(|| table.encode_page(table.page_after(seen)));
             cx.respond(offer, body.clone());
         }
     }
 
     /// Refuses the pending long polls because this member is no longer the coordinator.
-    pub(super) fn dismiss_watchers(
-        &mut self,
-        watchers: PendingPolls<Form>,
-        cx: &mut LeaseContext<'_>,
-    ) {
+    pub(super) fn dismiss_watchers(&mut self, watchers: PendingPolls, cx: &mut LeaseContext<'_>) {
         for offer in watchers.into_offers() {
             cx.respond(offer, encode(&Response::Refused(Refusal::NotLeading)));
         }
@@ -122,15 +109,8 @@ impl Table {
         }
     }
 
-    pub(super) fn encode_page(&self, page: Page, form: Form) -> Vec<u8> {
-        let response = match form {
-            Form::Paged => Response::Page(page.clone()),
-            Form::Unpaged => Response::Changed {
-                at: page.at,
-                whole: page.scope == Scope::AllHeld && !page.has_more,
-                changes: page.changes.clone(),
-            },
-        };
+    pub(super) fn encode_page(&self, page: Page) -> Vec<u8> {
+        let response = Response::Page(page.clone());
         let ended = page.changes.iter().filter(|change| !change.is_held);
         encode(&self.explain(&response, ended.map(|of| (&of.name, of.token))))
     }

@@ -22,9 +22,6 @@ impl Coordinator {
         cx: &LeaseContext<'_>,
     ) -> Result<Option<RunDecision>, Refusal> {
         let table = self.table();
-        if !cx.has_table() {
-            return Err(Refusal::Invalid);
-        }
         match table
             .holder(&name)
             .map(|of| of.token == token && !of.is_taken)

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::entries::Asker;
 use super::table::Table;
-use super::{Coordinator, Purpose, previous_release};
+use super::{Coordinator, Purpose};
 use crate::base::limits;
 use crate::features::leases::{Failure, LeaseContext, millis};
 use crate::features::locks::entry::{Kind, Stored};
@@ -104,11 +104,10 @@ impl Table {
                 .get(Kind::Pause, &name)
                 .map(|of| of.as_pause(cx.table_clock())),
         );
-        self.spread_pauses(&pauses, cx);
         Ok(pauses)
     }
 
-    pub(super) fn add_pause(
+    fn add_pause(
         &mut self,
         pause: &Pause,
         asker: &Asker,
@@ -159,19 +158,14 @@ impl Table {
 }
 
 /// A member that has restarted learns of a pause together with its lease.
-pub(super) fn with_pauses(
-    response: Response,
-    (to, pauses): (&Name, Vec<Pause>),
-    cx: &mut LeaseContext<'_>,
-) -> Response {
-    if cx.has_table() && !pauses.is_empty() {
-        return Response::WithPauses {
-            pauses,
-            response: encode(&response),
-        };
+pub(super) fn with_pauses(response: Response, pauses: Vec<Pause>) -> Response {
+    if pauses.is_empty() {
+        return response;
     }
-    previous_release::notify(to, &pauses, cx);
-    response
+    Response::WithPauses {
+        pauses,
+        response: encode(&response),
+    }
 }
 
 impl Coordinator {

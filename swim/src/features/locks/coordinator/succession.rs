@@ -31,9 +31,6 @@ impl Table {
         let holder = lock.and_then(|lock| lock.holder.as_ref());
         let latest = holder.map(|of| of.token);
         let latest = latest.or(past.and_then(|past| Some(past.front()?.token)));
-        let is_open = move |moved: Token| {
-            self.tenure.is_earlier(moved) && latest.is_none_or(|latest| latest == moved)
-        };
         // The holder and the coordinator may both have failed at the end of the move.
         let moved = self
             .entries
@@ -62,7 +59,7 @@ impl Table {
                     }
                     // Its agent has restarted.
                     Some((_, to)) => to == member,
-                    None => terms.successor_of.is_some_and(is_open),
+                    None => false,
                 },
                 failed_ago: match last {
                     Some(last) => last.failed_ago(cx.now),

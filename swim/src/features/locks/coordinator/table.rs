@@ -11,7 +11,6 @@ use hashbrown::HashMap;
 
 use super::change_log::ChangeLog;
 use super::entries::Entries;
-use super::pages::Form;
 use crate::base::Time;
 use crate::features::leases::{Leading, PendingPolls, Requester, Tenure};
 use crate::features::locks::message::{Change, PAST, REMIND, Terms, Value, Want};
@@ -46,7 +45,7 @@ pub(super) struct Table {
     pub(super) is_inherited: bool,
     pub(super) changes: ChangeLog,
     pub(super) entries: Entries,
-    pub(super) watchers: PendingPolls<Form>,
+    pub(super) watchers: PendingPolls,
 }
 
 #[derive(Debug, Default)]

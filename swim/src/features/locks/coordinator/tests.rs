@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use super::handover::Part;
-use super::pages::Form;
 use crate::agreement::LockLimits;
 use crate::base::OfferId;
 use crate::base::{Config, LockTiming, Time, limits};
@@ -275,7 +274,7 @@ fn a_watcher_gets_the_changes_in_pages_or_the_held_locks_if_it_is_too_far_behind
     let (mut seen, mut names) = (1, Vec::new());
     while seen < table.changes.last() {
         let page = table.page_after(Some(seen));
-        assert!(table.encode_page(page.clone(), Form::Paged).len() <= limits::CALL_BYTES);
+        assert!(table.encode_page(page.clone()).len() <= limits::CALL_BYTES);
         seen = page.at.1;
         names.extend(page.changes.into_iter().map(|of| of.name));
     }
@@ -341,22 +340,6 @@ fn an_unknown_request_and_one_in_the_name_of_another_member_are_invalid() {
     let foreign =
         coordinator.does(|locks, cx| locks.on_message((&sender("m4"), None), request, cx));
     assert_eq!(decode(&foreign.unwrap()), invalid);
-}
-
-#[test]
-fn the_short_requests_of_release_0_5_acquire_a_lock_and_keep_their_drain() {
-    use crate::features::locks::previous_release::ShortRequest;
-    for is_drained in [false, true] {
-        let (from, wants) = (requester(), vec![want()]);
-        let request = match is_drained {
-            true => ShortRequest::WantDrained { from, wants },
-            false => ShortRequest::Want { from, wants },
-        };
-        let response =
-            Coordinator::new().does(|locks, cx| locks.on_short_request(&sender("m3"), request, cx));
-        let response = decode(&response.unwrap()).unwrap();
-        assert_eq!(held(&response).is_none(), is_drained);
-    }
 }
 
 #[test]

@@ -11,7 +11,7 @@ use std::time::Duration;
 use self::state::{Freed, LocalRequest, Sent, Stage};
 use self::terms::Failures;
 use super::message::Reply;
-use super::{LockId, LockUpdate, LostCause, Token};
+use super::{LockId, LockUpdate, Token};
 use crate::agreement::Ticket;
 use crate::base::{Time, Timers};
 use crate::features::leases::{LeaseContext, RELEASE_TIME};
@@ -76,13 +76,6 @@ impl Holder {
         })
     }
 
-    /// This request, if a lock may be moved to it.
-    fn successor(&mut self, name: &Name, request: u64) -> Option<&mut LocalRequest> {
-        let mut all = self.wanted.values_mut();
-        let found = all.find(|of| of.request == request && of.name == *name);
-        found.filter(|of| !(self.is_drained || of.is_stalled || of.is_late))
-    }
-
     pub(super) fn keeps_any(&self) -> bool {
         self.wanted.values().any(LocalRequest::is_kept)
     }
@@ -115,17 +108,6 @@ impl Holder {
     pub(super) fn note_failure(&mut self, name: &Name, token: Token, now: Time) {
         if self.holds(name, token, now) {
             self.failures.add(name, token, now);
-        }
-    }
-
-    /// Takes the lock from a local holder that was asked to release it.
-    pub(super) fn revoke_moving(&mut self, token: Token, cx: &mut LeaseContext<'_>) {
-        if let Some((id, _)) = self
-            .wanted
-            .iter()
-            .find(|(_, of)| of.is_moving && of.token() == Some(token))
-        {
-            self.lose(*id, Some(LostCause::Taken), cx);
         }
     }
 

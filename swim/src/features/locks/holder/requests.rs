@@ -10,7 +10,7 @@ use crate::base::limits;
 use crate::features::calls::CallOutcome;
 use crate::features::leases::{Lease, LeaseContext, RENEW_AGAIN, RESPONSE_TIMEOUT, RETRY, millis};
 use crate::features::locks::message::{
-    REMIND, Refusal, Request, Response, Stand, Terms, Value, WANTS, WANTS_ON_TERMS, Want,
+    REMIND, Refusal, Request, Response, Stand, Value, WANTS, WANTS_ON_TERMS, Want,
 };
 use crate::features::locks::{
     LockError, LockId, LockOptions, LockUpdate, LostCause, NewLock, Token,
@@ -243,13 +243,7 @@ impl Holder {
         let request = match (resumes, form.is_drained) {
             (true, _) => Request::Resume { from, wants },
             (false, is_drained) => {
-                let terms = ids
-                    .iter()
-                    .map(|id| self.terms_of(&self.wanted[id], cx.now))
-                    .map(|of| Terms {
-                        is_cron: of.is_cron && cx.has_table(),
-                        ..of
-                    });
+                let terms = ids.iter().map(|id| self.terms_of(&self.wanted[id], cx.now));
                 let wants = wants.into_iter().zip(terms).collect();
                 Request::Want {
                     from,

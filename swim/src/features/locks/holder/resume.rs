@@ -40,9 +40,6 @@ pub struct LockSecret {
     lock: Name,
     /// The published value may have changed, and the coordinator may be the one that restarts.
     value: Value,
-    /// Only in a cluster with release 0.5. Its times count from the end of the lease.
-    #[serde(skip)]
-    pub(crate) pause: Option<Pause>,
     #[serde(skip)]
     age: Duration,
 }
@@ -63,10 +60,7 @@ pub struct InvalidLockSecret;
 
 impl fmt::Display for LockSecret {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str(&match &self.pause {
-            Some(pause) => format_secret(&(self, pause)),
-            None => format_secret(self),
-        })
+        formatter.write_str(&format_secret(self))
     }
 }
 
@@ -80,25 +74,17 @@ impl FromStr for LockSecret {
     type Err = InvalidLockSecret;
 
     fn from_str(text: &str) -> Result<LockSecret, InvalidLockSecret> {
-        if let Some(secret) = parse_secret(text) {
-            return Ok(secret);
-        }
-        let both = parse_secret::<(LockSecret, Pause)>(text);
-        let both = both.filter(|(secret, pause)| secret.lock == pause.name);
-        let (secret, pause) = both.ok_or(InvalidLockSecret)?;
-        let pause = Some(pause);
-        Ok(LockSecret { pause, ..secret })
+        // At cluster version 7, releases 0.5 and 0.6 append the lock's pause.
+        let with_pause = || parse_secret::<(LockSecret, Pause)>(text).map(|(secret, _)| secret);
+        parse_secret(text)
+            .or_else(with_pause)
+            .ok_or(InvalidLockSecret)
     }
 }
 
 impl Holder {
     /// The secret of a resumable lock that is held.
-    pub(crate) fn secret(
-        &self,
-        id: LockId,
-        member: &Name,
-        pause: impl FnOnce(&Name, Time) -> Option<Pause>,
-    ) -> Option<LockSecret> {
+    pub(crate) fn secret(&self, id: LockId, member: &Name) -> Option<LockSecret> {
         let wanted = self.wanted.get(&id).filter(|wanted| wanted.is_kept())?;
         let Stage::Held(hold) = &wanted.stage else {
             return None;
@@ -110,7 +96,6 @@ impl Holder {
             member: member.clone(),
             lock: wanted.name.clone(),
             value: Value(wanted.value.clone()),
-            pause: pause(&wanted.name, hold.until),
             age: Duration::ZERO,
         })
     }
@@ -192,27 +177,20 @@ mod tests {
     #[test]
     fn a_secret_is_base64url_with_and_without_a_pause() {
         let lock = Name::new("db").expect("a valid name");
-        let pause = Pause {
-            name: lock.clone(),
-            version: Token(7),
-            left_ms: 1000,
-            kept_ms: 2000,
+        let secret = LockSecret {
+            request: RESUMABLE,
+            token: Token(5),
+            family: 1,
+            member: lock.clone(),
+            lock: lock.clone(),
+            value: Value(Default::default()),
+            age: Duration::ZERO,
         };
-        for pause in [None, Some(pause)] {
-            let secret = LockSecret {
-                request: RESUMABLE,
-                token: Token(5),
-                family: 1,
-                member: lock.clone(),
-                lock: lock.clone(),
-                value: Value(Default::default()),
-                pause,
-                age: Duration::ZERO,
-            };
-            let text = secret.to_string();
-            let is_valid = |of: char| of.is_ascii_alphanumeric() || "-_".contains(of);
+        let pause = Pause::new(&lock, Token(7), Duration::from_secs(1));
+        for text in [secret.to_string(), format_secret(&(&secret, pause))] {
+            let is_valid = |letter: char| letter.is_ascii_alphanumeric() || "-_".contains(letter);
             assert!(text.chars().all(is_valid), "{text}");
-            assert_eq!(text.parse(), Ok(secret));
+            assert_eq!(text.parse().as_ref(), Ok(&secret));
         }
     }
 }

@@ -19,8 +19,6 @@ pub(super) struct LocalRequest {
     pub(super) app: Option<Name>,
     pub(super) value: String,
     pub(super) options: LockOptions,
-    /// The holder from which the lock is being moved to it, and until when that may last.
-    pub(super) successor_of: Option<(Token, Time)>,
     pub(super) place: Option<u64>,
     pub(super) stage: Stage,
     /// Whether it has been sent to any coordinator.
@@ -89,7 +87,6 @@ impl LocalRequest {
             app: new.app,
             value: new.value,
             options,
-            successor_of: None,
             place: None,
             stage: WAITS,
             is_sent: false,

@@ -1,5 +1,5 @@
-//! What a request tells the coordinator about its turn: the program's options, and the failures and
-//! moves that its member remembers. A new coordinator learns the order of the waiters from these.
+//! What a request tells the coordinator about its turn: the program's options, and the failures that
+//! its member remembers. A new coordinator learns the order of the waiters from these.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::Holder;
 use super::state::LocalRequest;
 use crate::base::{Time, limits};
-use crate::features::leases::{LeaseContext, millis, one_line};
+use crate::features::leases::{millis, one_line};
 use crate::features::locks::Token;
 use crate::features::locks::message::{Reason, Refusal, Response, Terms};
 use crate::features::locks::order::FAILURE_REMEMBERED;
@@ -73,7 +73,6 @@ impl Holder {
         // It would hold the lock for a whole lease without using it.
         let is_stalled = wanted.is_stalled && wanted.token().is_none();
         let stalled = is_stalled.then_some("its program is suspended, or has stopped reading");
-        let chosen = wanted.successor_of.filter(|(_, until)| now < *until);
         Terms {
             priority: options.priority,
             is_cron: options.is_cron,
@@ -81,7 +80,7 @@ impl Holder {
                 .map(|why| Reason(one_line(why))),
             stop_ms: options.stop_timeout.map(millis),
             failed_ms: self.failures.ago(&wanted.name, now).map(millis),
-            successor_of: chosen.map(|(token, _)| token),
+            unused_token: None,
         }
     }
 
@@ -89,19 +88,13 @@ impl Holder {
         self.terms_of(wanted, now) != Terms::default()
     }
 
-    /// The coordinator is about to move the lock from the holder with `token` to this waiter.
-    pub(crate) fn on_confirm(
-        &mut self,
-        (name, request): (&Name, u64),
-        (token, timeout_ms): (Token, u32),
-        cx: &LeaseContext<'_>,
-    ) -> Response {
-        let Some(wanted) = self.successor(name, request) else {
+    /// The coordinator is about to move a lock to this waiter.
+    pub(crate) fn on_confirm(&self, name: &Name, request: u64) -> Response {
+        let mut all = self.wanted.values();
+        let waiter = all.find(|waiter| waiter.request == request && waiter.name == *name);
+        if self.is_drained || waiter.is_none_or(|waiter| waiter.is_stalled || waiter.is_late) {
             return Response::Refused(Refusal::Gone);
-        };
-        // Without the table, nothing else survives if the holder and the coordinator both fail.
-        let time = Duration::from_millis(timeout_ms.into()) + cx.timing().longest() * 2;
-        wanted.successor_of = (!cx.has_table()).then_some((token, cx.now + time));
+        }
         Response::Done
     }
 }

@@ -434,7 +434,6 @@ pub(super) fn fit_message(message: &mut CoordinatorMessage, from: &str, node: &N
         | CoordinatorMessage::Found { .. }
         | CoordinatorMessage::Grant { .. }
         | CoordinatorMessage::View
-        | CoordinatorMessage::Profile { .. }
         | CoordinatorMessage::Form { .. } => {}
     }
 }
@@ -526,7 +525,6 @@ pub(super) fn fit_frame(frame: &mut Frame, node: &Node) {
         | Frame::Keys { .. }
         | Frame::KeysHeld(_)
         | Frame::WhoHas { .. }
-        | Frame::Speaks { .. }
         | Frame::Greeting { .. }
         | Frame::LinkEnd { .. }
         | Frame::Welcome { .. }

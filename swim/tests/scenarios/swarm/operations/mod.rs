@@ -66,14 +66,7 @@ fn run_with(seed: u64, mut steering: Option<Dice>) {
         if is_mixed {
             run.change_releases(&mut releases);
         }
-        // With the previous release, a pause does not survive a power failure.
-        let is_agreed = crate::releases::has_version(&run.cluster, muster_swim::limits::PROTOCOL);
-        if is_paused && !is_agreed {
-            run.end_pause();
-        }
         let fault = run.begin_lasting_fault();
-        let is_paused =
-            is_paused && (is_agreed || steering.as_mut().is_some_and(|dice| run.begin_pause(dice)));
         for _ in 0..run.dice.number(1..3) {
             run.operate();
             run.settle();

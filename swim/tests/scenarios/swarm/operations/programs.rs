@@ -318,10 +318,7 @@ impl Run {
             });
         }
         assert!(
-            matches!(
-                answer,
-                Some(Ok(muster_swim::RunDecision::Start) | Err(LockError::TooOld(_)))
-            ),
+            matches!(answer, Some(Ok(muster_swim::RunDecision::Start))),
             "the cron job starts: {answer:?}"
         );
         self.within(

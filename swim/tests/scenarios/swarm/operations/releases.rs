@@ -24,7 +24,6 @@ impl Run {
         let goes_back = old.is_empty() || !new.is_empty() && dice.chance(0.3);
         if old.is_empty() {
             self.log("downgrade the cluster version");
-            self.crontab.iter_mut().for_each(|of| of.is_mixed = true);
             self.cluster
                 .set_downgrade(self.hosts[*dice.pick(&new)].pid, true);
             self.within(secs(10), "all are prepared", |run| {
@@ -62,7 +61,6 @@ impl Run {
         self.within(secs(40), "the version rises", |run| {
             has_version(&run.cluster, limits::PROTOCOL)
         });
-        self.crontab.iter_mut().for_each(|of| of.is_mixed = false);
     }
 
     /// After a long absence, the version may have risen without this host.

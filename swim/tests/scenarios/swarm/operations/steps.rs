@@ -105,7 +105,7 @@ impl Run {
         let host = &mut self.hosts[at];
         let node = self.cluster.node(host.pid);
         // Otherwise the next instance reports a departure that the voters have missed.
-        if host.launch.keeping != Keeping::Disk || node.cluster_version().number < 8 {
+        if host.launch.keeping != Keeping::Disk {
             host.lost_instance = Some(node.identity().instance);
         }
         self.within(limit, "the agent exits", |run| !run.is_running(at));

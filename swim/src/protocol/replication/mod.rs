@@ -1,8 +1,7 @@
 //! The streams of the agreement: catching up with missed views, and consensus messages that are too
 //! long for a datagram.
 
-#[path = "../previous_release/foreign_roster.rs"]
-mod previous_release;
+mod foreign_request;
 
 use std::collections::BTreeMap;
 
@@ -24,7 +23,7 @@ pub(crate) struct Replication {
     unsent: BTreeMap<StreamId, Wiped>,
     /// The consensus messages that are arriving, with the number of their voter, oldest first.
     arriving: Vec<(usize, StreamId)>,
-    foreign_request: previous_release::ForeignRequest,
+    foreign_request: foreign_request::ForeignRequest,
 }
 
 impl Replication {

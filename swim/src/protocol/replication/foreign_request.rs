@@ -1,6 +1,6 @@
-//! A member of another cluster reports the conflict only when it has read this one's roster. If it
-//! runs release 0.5, it needs the form of version 7. It gets that once its own roster has shown
-//! that it will not merge, because it would give up its cluster for one that refuses it.
+//! A member of another cluster reports the conflict only when it has read this one's roster. If its
+//! release is too old, it gets the roster once its own has shown that it will not merge, because it
+//! would give up its cluster for one that refuses it.
 
 use std::time::Duration;
 
@@ -43,8 +43,7 @@ impl ForeignRequest {
             && let Some((_, stream)) = self.waiting.take_if(|of| of.0 == lineage)
             && let Some(ours) = cx.agreed.roster()
         {
-            cx.streams()
-                .send_encoded(stream, roster_frames(&ours.with_notes(), None));
+            cx.streams().send_encoded(stream, roster_frames(ours, None));
         }
     }
 }
