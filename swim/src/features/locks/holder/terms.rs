@@ -1,5 +1,5 @@
-//! What a request tells the coordinator about its turn: the program's options, and the failures that
-//! its member remembers. A new coordinator learns the order of the waiters from these.
+//! What a request tells the coordinator about its turn: the program's options, and the failures
+//! that its member remembers. A new coordinator learns the order of the waiters from these.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
