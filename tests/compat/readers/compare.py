@@ -58,8 +58,7 @@ def main() -> None:
             response = Server("127.0.0.1", 8500).request("PUT", "/v1/agent/service/register", body)
             assert response.status == 200, response.text
         read(owner, sorted(LISTED))
-        # An agent of 0.5 omits an endpoint without a port, but not the other endpoints of its member.
-        read(old, sorted(line for line in LISTED if not line.endswith(" 0")))
+        read(old, sorted(LISTED))
         # This agent joins through the old one.
         late = cluster.start("late")
         read(late, sorted(LISTED))
