@@ -50,6 +50,11 @@ impl Clock {
         self.origin + Duration::from_nanos(time.as_nanos())
     }
 
+    /// The inverse of [`Clock::boot_time`]. A value from before the start becomes [`Time::ZERO`].
+    pub(crate) fn time_at(&self, boot_time: Duration) -> Time {
+        Time::ZERO + boot_time.saturating_sub(self.origin)
+    }
+
     /// Converts `time` to an [`Instant`] for timers. A past time becomes now. `None` on overflow.
     pub(crate) fn instant(&self, time: Time) -> Option<Instant> {
         let ahead = Duration::from_nanos(time.as_nanos()).saturating_sub(self.elapsed());
@@ -94,6 +99,14 @@ mod tests {
         let in_a_second = clock.instant(clock.now() + second).expect("no overflow");
         assert!(in_a_second >= before + second && in_a_second <= Instant::now() + second);
         assert!(clock.instant(Time::ZERO).expect("no overflow") <= Instant::now());
+    }
+
+    #[test]
+    fn boot_time_converts_back_exactly() {
+        let clock = Clock::start();
+        let time = clock.now() + Duration::from_secs(3);
+        assert_eq!(clock.time_at(clock.boot_time(time)), time);
+        assert_eq!(clock.time_at(Duration::ZERO), Time::ZERO);
     }
 
     #[test]

@@ -72,9 +72,14 @@ impl Agent {
 
     /// Stops the agent gracefully, starts it with the same settings, and waits until it is ready.
     pub fn restart(&mut self) {
+        self.stop();
+        self.start_again();
+    }
+
+    /// Stops the agent gracefully, and waits for its exit.
+    pub fn stop(&mut self) {
         self.running.signal(Signal::TERM);
         assert!(self.running.wait().success(), "{}", self.running.log());
-        self.start_again();
     }
 
     /// Starts the agent that has exited with the same settings, and waits until it is ready.

@@ -1,6 +1,8 @@
 //! Who leads next, how a leader is stopped, and when it is not.
 
-use muster_tests::{Running, signal, stdout, wait_for};
+use std::time::{Duration, Instant};
+
+use muster_tests::{Agent, Running, TestDir, signal, stdout, wait_for};
 use rustix::process::Signal;
 
 use crate::pair::{Pair, SERVER, assert_fails, json, logs, prints};
@@ -198,6 +200,60 @@ fn a_paused_leader_outlasts_its_failures_and_a_restart_of_its_agent() {
     assert!(stdout(&mut pair.muster(0, "locks --resume db")).contains("is not paused"));
     assert_eq!(leader.wait().code(), Some(123));
     prints(&standby, "runs");
+}
+
+#[test]
+fn a_holder_that_is_revoked_while_its_agent_restarts_stops_before_the_next_starts() {
+    let dir = TestDir::new();
+    let coordinator = Agent::start_with(&dir, "n1", &["--data-dir", &dir.join("data")]);
+    let join =
+        |seed: &Agent| Agent::start_with(&dir, "n2", &["--join", &seed.status_field("addr")]);
+    let member = join(&coordinator);
+    let mut pair = Pair {
+        agents: [coordinator, member],
+        dir: dir.clone(),
+    };
+    pair.wait_for_version_8();
+    let (holder, standby) = lingering_holder_and_standby(&pair);
+    pair.agents[1].stop();
+    stdout(&mut pair.muster(0, "locks --take db"));
+    // Only a new coordinator accepts the claim of a revoked holder, and then its release.
+    pair.agents[0].restart();
+    pair.agents[1] = join(&pair.agents[0]);
+    assert_standby_waits_for_the_exit(&pair, &holder, &standby);
+}
+
+#[test]
+fn a_holder_whose_move_times_out_while_its_agent_restarts_stops_before_the_next_starts() {
+    let mut pair = Pair::new();
+    let (holder, standby) = lingering_holder_and_standby(&pair);
+    let (operator, timeout) = (pair.agents[0].client(), Duration::from_secs(1));
+    operator.move_lock("db", None, timeout).expect("it begins");
+    prints(&holder, "QUIT");
+    pair.agents[1].stop();
+    // The timeout counts from the holder's notice, and nothing reports its end before a renewal.
+    let stopped = Instant::now();
+    let has_timed_out = || (stopped.elapsed() > timeout).then_some(());
+    wait_for("the timeout of the move", String::new, has_timed_out);
+    pair.agents[1].start_again();
+    assert_standby_waits_for_the_exit(&pair, &holder, &standby);
+}
+
+/// The holder runs on the member that is not the coordinator, and exits only once `done` exists.
+fn lingering_holder_and_standby(pair: &Pair) -> (Running, Running) {
+    let holder = pair.wrap(1, "lock db --stop-signal QUIT", QUITS);
+    prints(&holder, "runs");
+    (holder, pair.standby(0, ""))
+}
+
+fn assert_standby_waits_for_the_exit(pair: &Pair, holder: &Running, standby: &Running) {
+    logs(holder, "the lock db is lost");
+    // A release by the holder's agent would reach the coordinator before this query.
+    let lock = json(&mut pair.muster(1, "explain --lock db --output json"));
+    assert_eq!(lock["holder"]["member"], "n2", "{lock}");
+    assert!(!holder.has_exited() && standby.stdout.get().is_empty());
+    pair.touch("done");
+    prints(standby, "runs");
 }
 
 #[test]

@@ -43,7 +43,8 @@ pub(crate) enum Resumption<S> {
 }
 
 impl<S> Resumption<S> {
-    fn until(&self) -> Option<Time> {
+    /// The end of the lease that is resumed now.
+    pub(crate) fn until(&self) -> Option<Time> {
         match self {
             Resumption::Later => None,
             Resumption::Now { until, .. } => Some(*until),

@@ -1,5 +1,5 @@
-//! What the streaming responses of locks and shard workers share: keep-alives, the check that the
-//! client reads, and the wait for a lost lease to expire.
+//! What the streaming responses of locks and shard workers share: the end of the lease,
+//! keep-alives, and the check that the client reads.
 
 use std::pin::Pin;
 use std::rc::Rc;
@@ -11,11 +11,49 @@ use smol::Timer;
 use smol::channel::Receiver;
 use smol::stream::Stream;
 
+use crate::agent::{CommandError, Resumption};
 use crate::api::listener::ReadCheck;
+use crate::api::problem::Problem;
 use crate::api::request::client_clock::ClientClock;
 use crate::api::state::Stopping;
 use crate::api::state::receipts::{Receipt, Receipts};
 use crate::clock::Clock;
+
+/// A lock or a worker's shards. Dropping it lets the next holder start.
+pub(crate) trait Lease {
+    /// What a client presents to resume the lease.
+    type Secret;
+    type Update: 'static;
+
+    fn updates(&self) -> Receiver<Self::Update>;
+
+    fn effect(update: &Self::Update) -> Effect;
+}
+
+/// What an update means for the end of a lease.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Effect {
+    Unchanged,
+    /// The client may work until then.
+    Renewed(Time),
+    /// The lease is no longer renewed, but the client may still be working.
+    Lost,
+    /// The client holds nothing, and never will.
+    Finished,
+}
+
+/// A request for a lease. Only [`LeaseStream::open`] can read its resumption, so no lease is
+/// resumed without a stream that knows its end.
+pub(crate) struct LeaseRequest<S> {
+    client: LeaseClient,
+    resumption: Option<Resumption<S>>,
+}
+
+impl<S> LeaseRequest<S> {
+    pub(crate) fn new(client: LeaseClient, resumption: Option<Resumption<S>>) -> LeaseRequest<S> {
+        LeaseRequest { client, resumption }
+    }
+}
 
 /// The connection of a client that holds a lease, or waits for one.
 pub(crate) struct LeaseClient {
@@ -36,14 +74,16 @@ pub(crate) enum Step<U> {
     End,
 }
 
-/// The updates of one lease, merged with the timers of its response.
-pub(crate) struct LeaseStream<U> {
+/// One lease, and its updates merged with the timers of its response.
+pub(crate) struct LeaseStream<L: Lease> {
+    lease: L,
     client: LeaseClient,
-    first: Option<U>,
-    updates: Pin<Box<Receiver<U>>>,
+    first: Option<L::Update>,
+    updates: Pin<Box<Receiver<L::Update>>>,
     /// Waits until the last line is read.
     receipt: Option<Receipt>,
-    /// When the lease expires unless it is renewed.
+    /// The latest end that any instance of this agent has sent to the client. It is zero if the
+    /// client has never held the lease.
     until: Time,
     /// Set once the lease is lost. It ends the response when the lease expires.
     expiry: Option<Timer>,
@@ -51,28 +91,43 @@ pub(crate) struct LeaseStream<U> {
     is_finished: bool,
 }
 
-impl<U: 'static> LeaseStream<U> {
-    /// `first` is the update that the route has already received.
-    pub(crate) fn new(client: LeaseClient, first: U, updates: Receiver<U>) -> LeaseStream<U> {
-        LeaseStream {
+impl<L: Lease> LeaseStream<L> {
+    /// Requests or resumes a lease with `start`, and waits for its first update.
+    pub(crate) async fn open(
+        request: LeaseRequest<L::Secret>,
+        start: impl AsyncFnOnce(Option<Resumption<L::Secret>>) -> Result<L, Problem>,
+    ) -> Result<LeaseStream<L>, Problem> {
+        let LeaseRequest { client, resumption } = request;
+        // A lease that was revoked while the agent restarted is lost in its first update, and no
+        // renewal names its end. The client still works until the end that it has presented.
+        let resumed_until = resumption.as_ref().and_then(Resumption::until);
+        let lease = start(resumption).await?;
+        let updates = lease.updates();
+        let first = updates.recv().await.map_err(|_| CommandError::Stopping)?;
+        Ok(LeaseStream {
+            lease,
             keep_alive: Timer::after(client.keep_alive_interval),
             client,
             first: Some(first),
             updates: Box::pin(updates),
             receipt: None,
-            until: Time::ZERO,
+            until: resumed_until.unwrap_or(Time::ZERO),
             expiry: None,
             is_finished: false,
-        }
+        })
+    }
+
+    pub(crate) fn lease(&self) -> &L {
+        &self.lease
+    }
+
+    /// The first update, until [`LeaseStream::poll_step`] has returned it.
+    pub(crate) fn first(&self) -> Option<&L::Update> {
+        self.first.as_ref()
     }
 
     pub(crate) fn client_clock(&self) -> ClientClock {
         self.client.clock
-    }
-
-    /// Records when the lease expires.
-    pub(crate) fn set_until(&mut self, until: Time) {
-        self.until = until;
     }
 
     /// Calls `on_read` once the client has read the line for the last update, unless another update
@@ -105,18 +160,11 @@ impl<U: 'static> LeaseStream<U> {
             .is_some_and(ReadCheck::has_unread)
     }
 
-    /// Ends the response when the lease expires. Ending it earlier would let the next holder start
-    /// while this client may still be working.
-    pub(crate) fn end_at_expiry(&mut self, clock: &Clock) {
-        self.expiry = clock.instant(self.until).map(Timer::at);
-    }
-
-    /// Ends the response after the line for the last update.
-    pub(crate) fn end(&mut self) {
-        self.is_finished = true;
-    }
-
-    pub(crate) fn poll_step(&mut self, context: &mut Context<'_>) -> Poll<Step<U>> {
+    pub(crate) fn poll_step(
+        &mut self,
+        clock: &Clock,
+        context: &mut Context<'_>,
+    ) -> Poll<Step<L::Update>> {
         if self.is_finished {
             return Poll::Ready(Step::End);
         }
@@ -127,6 +175,7 @@ impl<U: 'static> LeaseStream<U> {
         self.is_finished = match next {
             Poll::Ready(Some(update)) => {
                 self.receipt = None;
+                self.apply(L::effect(&update), clock);
                 return Poll::Ready(Step::Update(update));
             }
             Poll::Ready(None) => true,
@@ -142,4 +191,20 @@ impl<U: 'static> LeaseStream<U> {
         self.keep_alive.set_after(self.client.keep_alive_interval);
         Poll::Ready(Step::KeepAlive)
     }
+
+    fn apply(&mut self, effect: Effect, clock: &Clock) {
+        match effect {
+            Effect::Unchanged => {}
+            // After a change of the timing, the first renewal of a resumed lease can end before
+            // the lease that it follows. A client that does not read it works until the later end.
+            Effect::Renewed(until) => self.until = self.until.max(until),
+            // Ending the response drops the lease. Before its end, that would let the next holder
+            // start while this client is still stopping its work.
+            Effect::Lost => self.expiry = clock.instant(self.until).map(Timer::at),
+            Effect::Finished => self.is_finished = true,
+        }
+    }
 }
+
+#[cfg(test)]
+mod tests;

@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use muster_client::shapes::ResumableLockLine;
 use muster_swim::{LockSecret, LockUpdate};
+use smol::channel::Receiver;
 
 use super::call::line;
-use super::lease::{LeaseClient, LeaseStream, Step};
+use super::lease::{Effect, Lease, LeaseStream, Step};
 use crate::agent::{Handle, Locking};
 use crate::api::state::sessions::{Holding, Session};
 use crate::shapes;
@@ -15,12 +16,29 @@ use crate::shapes;
 /// A waiter gets an empty line this often. If it has not read the last one, it cannot take over.
 const WAITER_CHECK: Duration = Duration::from_secs(1);
 
+impl Lease for Locking {
+    type Secret = LockSecret;
+    type Update = LockUpdate;
+
+    fn updates(&self) -> Receiver<LockUpdate> {
+        self.news()
+    }
+
+    fn effect(update: &LockUpdate) -> Effect {
+        match update {
+            LockUpdate::Waits { .. } | LockUpdate::Changed(_) => Effect::Unchanged,
+            LockUpdate::Held { until, .. } => Effect::Renewed(*until),
+            LockUpdate::Lost { .. } => Effect::Lost,
+            LockUpdate::Refused { .. } => Effect::Finished,
+        }
+    }
+}
+
 /// Sends one line for each change of state and each renewal. The lock is renewed only after the
 /// client has read the last line, so a suspended client loses it.
 pub(crate) struct LockBody {
     handle: Handle,
-    locking: Locking,
-    stream: LeaseStream<LockUpdate>,
+    stream: LeaseStream<Locking>,
     /// The last secret that was sent to the client.
     secret: Option<LockSecret>,
     was_held: bool,
@@ -30,16 +48,10 @@ pub(crate) struct LockBody {
 }
 
 impl LockBody {
-    /// `first` is the update that the route has already received.
-    pub(crate) fn new(
-        handle: &Handle,
-        (locking, first): (Locking, LockUpdate),
-        client: LeaseClient,
-    ) -> LockBody {
+    pub(crate) fn new(handle: &Handle, stream: LeaseStream<Locking>) -> LockBody {
         LockBody {
             handle: handle.clone(),
-            stream: LeaseStream::new(client, first, locking.news()),
-            locking,
+            stream,
             secret: None,
             was_held: false,
             is_waiting: false,
@@ -49,19 +61,20 @@ impl LockBody {
     }
 
     pub(crate) fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Option<Vec<u8>>> {
+        let id = self.stream.lease().id();
         loop {
-            match ready!(self.stream.poll_step(context)) {
+            match ready!(self.stream.poll_step(self.handle.clock(), context)) {
                 Step::Update(news) => return Poll::Ready(self.handle_update(&news)),
 
                 Step::KeepAlive if self.is_waiting && self.stream.has_unread() => {
                     if !std::mem::replace(&mut self.is_stalled, true) {
-                        self.handle.set_waiter_stalled(self.locking.id(), true);
+                        self.handle.set_waiter_stalled(id, true);
                     }
                     self.stream.keep_alive_within(WAITER_CHECK);
                 }
                 Step::KeepAlive => {
                     if std::mem::take(&mut self.is_stalled) {
-                        self.handle.set_waiter_stalled(self.locking.id(), false);
+                        self.handle.set_waiter_stalled(id, false);
                     }
                     if self.is_waiting {
                         self.stream.keep_alive_within(WAITER_CHECK);
@@ -78,20 +91,15 @@ impl LockBody {
         if self.is_waiting {
             self.stream.keep_alive_within(WAITER_CHECK);
         }
-        match news {
-            LockUpdate::Held { until, token, .. } => {
-                if let Some(session) = &self.session
-                    && !std::mem::replace(&mut self.was_held, true)
-                {
-                    session.hold(Holding::Lock(*token));
-                }
-                self.stream.set_until(*until);
-                let (handle, id) = (self.handle.clone(), self.locking.id());
-                self.stream.await_read(move || handle.note_lock_read(id));
+        let id = self.stream.lease().id();
+        if let LockUpdate::Held { token, .. } = news {
+            if let Some(session) = &self.session
+                && !std::mem::replace(&mut self.was_held, true)
+            {
+                session.hold(Holding::Lock(*token));
             }
-            LockUpdate::Lost { .. } => self.stream.end_at_expiry(self.handle.clock()),
-            LockUpdate::Waits { .. } | LockUpdate::Changed(_) => {}
-            LockUpdate::Refused { .. } => self.stream.end(),
+            let handle = self.handle.clone();
+            self.stream.await_read(move || handle.note_lock_read(id));
         }
         let mut update = shapes::lock_line(news, self.handle.clock())?;
         let now = self.handle.clock().now();
@@ -99,7 +107,7 @@ impl LockBody {
             .read(|node| shapes::annotate_lock_line(&mut update, news, node, now));
         let client_clock = self.stream.client_clock();
         update.until = update.until.map(|until| client_clock.convert(until));
-        let secret = self.handle.read(|node| node.lock_secret(self.locking.id()));
+        let secret = self.handle.read(|node| node.lock_secret(id));
         let secret =
             secret.filter(|secret| update.until.is_some() && self.secret.as_ref() != Some(secret));
         let update = ResumableLockLine {

@@ -11,11 +11,12 @@ use muster_swim::{Failure, FailureKind, Token};
 
 use super::handler::{Handler, Result, unknown_parameter};
 use crate::agent::Resumption;
-use crate::api::body::lease::LeaseClient;
+use crate::api::body::lease::{LeaseClient, LeaseRequest};
 use crate::api::listener::ReadCheck;
 use crate::api::problem::Problem;
 use crate::api::request::client_clock::ClientClock;
 use crate::api::request::query::number;
+use crate::clock::since_boot;
 
 /// Longer than any lease.
 const LONGEST_LEASE_SECONDS: f64 = 86_400.0;
@@ -41,18 +42,24 @@ impl ResumeParameters<'_> {
 }
 
 impl Handler {
-    pub(super) fn lease_client(&self, head: &Parts) -> Result<LeaseClient> {
-        Ok(LeaseClient {
+    pub(super) fn lease_request<S: FromStr<Err: Display>>(
+        &self,
+        head: &Parts,
+        resume: &ResumeParameters<'_>,
+    ) -> Result<LeaseRequest<S>> {
+        let client = LeaseClient {
             read_check: head.extensions.get::<ReadCheck>().cloned(),
             clock: ClientClock::of(&head.headers)?,
             keep_alive_interval: self.keep_alive,
             stopping: self.stopping.clone(),
             receipts: self.receipts.clone(),
-        })
+        };
+        let resumption = self.resumption(resume, &head.headers, client.clock)?;
+        Ok(LeaseRequest::new(client, resumption))
     }
 
     /// `None` if the client neither resumes now, nor will after a restart of the agent.
-    pub(super) fn resumption<S: FromStr<Err: Display>>(
+    fn resumption<S: FromStr<Err: Display>>(
         &self,
         given: &ResumeParameters<'_>,
         headers: &HeaderMap,
@@ -77,10 +84,11 @@ impl Handler {
                 "`until` must be the number from the last {state} line, not {until:?}"
             )));
         };
-        // In this order, a pause between the two readings cannot lengthen the lease.
-        let now = self.handle.clock().now();
-        let left = (seconds - clock.now()).clamp(0.0, LONGEST_LEASE_SECONDS);
-        let until = now + Duration::from_secs_f64(left);
+        // The conversion compares no two readings of the clock. A pause between them would move the
+        // end, and an earlier end would release a lost lease while the client still works.
+        let latest = since_boot().as_secs_f64() + LONGEST_LEASE_SECONDS;
+        let boot_time = Duration::from_secs_f64(clock.convert_back(seconds).clamp(0.0, latest));
+        let until = self.handle.clock().time_at(boot_time);
         Ok(Some(Resumption::Now { secret, until }))
     }
 }

@@ -17,6 +17,7 @@ use super::leases::{ResumeParameters, required_token, token};
 use super::succession::{LONGEST_STOP, duration};
 use crate::agent::{Command, CommandError, LockCommand, Outcome, Watching};
 use crate::api::body::ResponseBody;
+use crate::api::body::lease::LeaseStream;
 use crate::api::body::lock::LockBody;
 use crate::api::listener::Caller;
 use crate::api::problem::{Kind, Problem};
@@ -35,7 +36,6 @@ impl Handler {
         query: &[(String, String)],
         head: &Parts,
     ) -> Result<Response<ResponseBody>> {
-        let client = self.lease_client(head)?;
         let mut resume = ResumeParameters::new("lock", "`held`");
         let mut lock = NewLock {
             name: name("lock name", of)?,
@@ -75,30 +75,24 @@ impl Handler {
             Kind::LockHeld
         };
         let is_ineligible = options.ineligible.is_some();
-        let resumption = self.resumption(&resume, &head.headers, client.clock)?;
-        let locking = self
-            .handle
-            .request_lock((lock, options), resumption)
-            .await?;
-        let first = match locking.news().recv().await {
-            Ok(LockUpdate::Refused {
-                error: LockError::Unsure(_),
-                ..
-            }) if self.handle.read(Node::is_draining_locks) => {
-                return Err(Problem::new(drained, shapes::DRAINED));
-            }
-            Ok(LockUpdate::Refused {
-                error: LockError::Unsure(_),
-                ..
-            }) if is_ineligible => {
-                return Err(Problem::new(Kind::LockHeld, shapes::INELIGIBLE));
-            }
-            Ok(LockUpdate::Refused { error, .. }) => return Err(CommandError::Lock(error).into()),
-            Ok(first) => first,
-            Err(_) => return Err(CommandError::Stopping.into()),
+        let request = self.lease_request(head, &resume)?;
+        let start = async |resumption| {
+            let locking = self.handle.request_lock((lock, options), resumption);
+            Ok(locking.await?)
         };
-        let clock = client.clock;
-        let body = LockBody::new(&self.handle, (locking, first), client);
+        let stream = LeaseStream::open(request, start).await?;
+        if let Some(LockUpdate::Refused { error, .. }) = stream.first() {
+            let is_unsure = matches!(error, LockError::Unsure(_));
+            return Err(if is_unsure && self.handle.read(Node::is_draining_locks) {
+                Problem::new(drained, shapes::DRAINED)
+            } else if is_unsure && is_ineligible {
+                Problem::new(Kind::LockHeld, shapes::INELIGIBLE)
+            } else {
+                CommandError::Lock(error.clone()).into()
+            });
+        }
+        let clock = stream.client_clock();
+        let body = LockBody::new(&self.handle, stream);
         let mut response = lines(ResponseBody::Lock(Box::new(body)));
         clock.stamp(response.headers_mut());
         Ok(response)

@@ -12,8 +12,9 @@ use muster_swim::{
 use super::handler::{Handler, Result, empty, json, unknown_parameter};
 use super::handler::{RequestBody, lines};
 use super::leases::{ResumeParameters, failure};
-use crate::agent::{CommandError, Resumption};
+use crate::agent::Resumption;
 use crate::api::body::ResponseBody;
+use crate::api::body::lease::LeaseStream;
 use crate::api::body::shard_worker::WorkerBody;
 use crate::api::problem::Problem;
 use crate::api::request::query::{name, number};
@@ -32,27 +33,25 @@ impl Handler {
         head: &Parts,
         body: B,
     ) -> Result<Response<ResponseBody>> {
-        let client = self.lease_client(head)?;
         let (new, resume) = worker_parameters(group, query)?;
-        let resumption = self.resumption(&resume, &head.headers, client.clock)?;
-        let (owned, until) = match &resumption {
-            Some(Resumption::Now { until, .. }) => {
-                (self.shard_tokens(&head.headers, body).await?, Some(*until))
-            }
-            Some(Resumption::Later) | None => {
-                // The server notices a closed connection only after the body has been read.
-                self.read(body, SHARDS_BYTES).await?;
-                (Vec::new(), None)
-            }
+        let request = self.lease_request(head, &resume)?;
+        let start = async |resumption| {
+            let owned = match &resumption {
+                Some(Resumption::Now { .. }) => self.shard_tokens(&head.headers, body).await?,
+                Some(Resumption::Later) | None => {
+                    // The server notices a closed connection only after the body has been read.
+                    self.read(body, SHARDS_BYTES).await?;
+                    Vec::new()
+                }
+            };
+            Ok(self.handle.join_group(new, resumption, owned).await?)
         };
-        let worker = self.handle.join_group(new, resumption, owned).await?;
-        let first = match worker.updates.recv().await {
-            Ok(WorkerUpdate::Refused(error)) => return Err(error.into()),
-            Ok(first) => first,
-            Err(_) => return Err(CommandError::Stopping.into()),
-        };
-        let clock = client.clock;
-        let body = WorkerBody::new(&self.handle, (worker, first), until, client);
+        let stream = LeaseStream::open(request, start).await?;
+        if let Some(WorkerUpdate::Refused(error)) = stream.first() {
+            return Err(error.clone().into());
+        }
+        let clock = stream.client_clock();
+        let body = WorkerBody::new(&self.handle, stream);
         let mut response = lines(ResponseBody::Worker(Box::new(body)));
         clock.stamp(response.headers_mut());
         Ok(response)
