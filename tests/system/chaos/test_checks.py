@@ -48,6 +48,10 @@ def move(seconds, holder="h2"):
     return fault("move", seconds, holder=holder, timeout=3)
 
 
+def revocation(holder: str = "h2") -> Entry:
+    return fault("revoke", 0.1, holder=holder, lingers=True)
+
+
 def settings(host, tolerance, t=-90, grace=1):
     return entry("settings", t, host, timing=[tolerance, grace, 2.4])
 
@@ -257,6 +261,7 @@ CASES = {
             [fault("move", 3, holder="h2", timeout=3, lingers=True)],
             [fault("move", 3, holder="h2", timeout=3, lingers=False)],
         ),
+        ([account(incident("app-down", 13, 14, "h2", summary="ended by SIGKILL"))], [revocation()], [revocation("h3")]),
         ([fault("stop", 0.2, "h1", began=3)], [account(incident("shards-unowned", 6, 10))], [account(incident("lock-vacant", 6, 10))]),
         ([fault("stop", 0.2, "h1", began=3)], [account(incident("shards-unowned", 6, 10))], [account(incident("shards-unowned", 6, 30))]),
         ([fault("leave", 1, "h2")], [account()], [account(incident("outage", 10, 11, "h2"))]),
@@ -344,7 +349,11 @@ CASES = {
         ([*TOLERANT, settings("h1", 8, -85), settings("h1", 2, 11), status(20)], [fault("kill", 30, "h3")], []),
         (TOLERANT + RETIRED, [status(-65, 8), status(1, 2)], [status(1, 8)]),
     ],
-    "moves end": [([], [move(9)], [move(20)])],
+    "moves end": [
+        ([], [move(9)], [move(20)]),
+        ([move(20)], [fault("outage", 9, "h1", began=11)], [fault("outage", 1, "h1", began=11)]),
+        ([move(20)], [fault("outage", 9, "h1", began=11)], [fault("outage", 11, "h1", began=9)]),
+    ],
     "unexplained verdict": [
         ([dead(11)], [KILLED], [fault("kill", 1, "h3")]),
         ([dead(13)], [fault("outage", 2.1, "h2")], [fault("outage", 1.8, "h2")]),
@@ -376,6 +385,11 @@ CASES = {
             [fault("outage", 1.5, "h2", began=11.5)],
             [fault("outage", 1.5, "h2", began=12.4)],
         ),
+        (
+            [terminated(12), fault("outage", 9, "h1", began=9, voters=["h1", "h3", "h4"], members=[*HOSTS, "h4"])],
+            [fault("outage", 5, "h2", began=11, voters=["h1", "h3", "h4"], members=[*HOSTS, "h4"])],
+            [fault("outage", 1.5, "h2", began=11, voters=["h1", "h3", "h4"], members=[*HOSTS, "h4"])],
+        ),
         ([terminated(13)], [entry("starved", 13, began=10)], [entry("starved", 13, began=12)]),
         ([terminated(13), fault("outage", 9, "h3", began=9)], [entry("starved", 13, began=10)], []),
         ([terminated(13), fault("stop", 2.6, "h2")], [entry("exited", 10.1, "h2")], [entry("exited", 12.5, "h2")]),
@@ -391,6 +405,8 @@ CASES = {
     ],
     "unexplained terminated leader": [
         ([terminated(11, job="leader")], [move(3)], [move(3, "h3")]),
+        ([terminated(11, job="leader")], [revocation()], [revocation("h3")]),
+        ([revocation()], [terminated(13, job="leader")], [terminated(15, job="leader")]),
         ([terminated(11, job="leader")], [fault("hang", 3, "h2")], [fault("hang", 3, "h3")]),
         ([terminated(11, job="leader")], [fault("hang", 3, "h2")], [fault("hang", 3, "h2", is_paused=True)]),
         (
@@ -446,6 +462,7 @@ CASES = {
         ([*vacant(10, 20), fault("stop", 0.1, "h2")], [fault("stop", 0.2, "h1", began=14, is_mixed=True)], [fault("stop", 0.2, "h1", began=14)]),
         *((vacant(10, 15), [fault("power-off", 9, host)], [fault("power-off", 9, "h4")]) for host in HOSTS),
         (vacant(10, 15), [KILLED], [fault("join", 1, "h4")]),
+        (vacant(10, 15), [KILLED], [revocation()]),
         ([*vacant(10, 13), fault("outage", 9, "h4")], WAITED, []),
         ([*WAITED, fault("outage", 9, "h4")], vacant(10, 13), vacant(10, 13.8)),
         (vacant(10, 15), [KILLED], [fault("programs", 9, "h2")]),
@@ -472,6 +489,8 @@ CASES = {
     ],
     "unexplained empty service": [
         ([*SERVING, listed(11)], [KILLED], []),
+        ([*SERVING, listed(11)], [revocation()], [revocation("h3")]),
+        ([*SERVING, listed(11), revocation()], [listed(15)], [listed(17)]),
         ([*SERVING, listed(11)], [KILLED], [fault("kill", 1, "h3")]),
         ([listed(11), listed(60)], [fault("programs", 50, *HOSTS)], [fault("programs", 50, "h2")]),
         ([*SERVING, listed(11), listed(20), dead(12)], [fault("outage", 3, "h2")], [fault("outage", 6, "h2")]),

@@ -16,6 +16,7 @@ from . import checks, report, schedule
 from .checks.base import Violation
 from .cluster import Cluster
 from .conditions import CONDITIONS, Conditions, draw_conditions
+from .interruptions import INTERRUPTIONS
 from .machine import PROGRAMS, Deployment
 from .scene import Scene
 from .settings import MOST_MEMBERS, Fleet
@@ -30,6 +31,7 @@ def parse_options() -> argparse.Namespace:
     parser.add_argument("--seed", type=int, default=random.randrange(1_000_000))
     parser.add_argument("--members", type=int, choices=range(1, MOST_MEMBERS + 1))
     parser.add_argument("--steps", "--faults", nargs="+", choices=STEPS, metavar="STEP")
+    parser.add_argument("--interruptions", nargs="*", choices=INTERRUPTIONS, metavar="STEP")
     parser.add_argument("--conditions", nargs="*", choices=CONDITIONS)
     parser.add_argument("--agent-flag", action="append", default=[])
     parser.add_argument("--earlier-agents", action="store_true")
@@ -39,6 +41,12 @@ def parse_options() -> argparse.Namespace:
         parser.error("`downgrade` and --earlier-agents need the binary of the previous release in MUSTER_EARLIER")
     options.steps = options.steps or [name for name in STEPS if not (options.members and name in RESIZING)]
     return options
+
+
+def plan_of(options: argparse.Namespace) -> schedule.Plan:
+    if options.interruptions is None:
+        return schedule.Plan(options.steps, list(INTERRUPTIONS), interrupted=0.5)
+    return schedule.Plan(options.steps, options.interruptions, interrupted=1)
 
 
 def main() -> int:
@@ -57,7 +65,7 @@ def main() -> int:
     scene = Scene(Cluster(fleet, deployment, Conditions(conditions)))
     subprocess.Popen([sys.executable, "-BS", PROGRAMS / "starvation.py", folder / "history"])
     try:
-        schedule.run(scene, random.Random(options.seed), options.steps, options.seconds)
+        schedule.run(scene, random.Random(options.seed), plan_of(options), options.seconds)
     except Failure as failure:
         found.append(Violation(time.monotonic(), "progress", str(failure)))
     except KeyboardInterrupt:

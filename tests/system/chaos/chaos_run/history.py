@@ -68,11 +68,14 @@ class Reader:
 
 
 class Sabotage:
-    """While one of these files exists, the work of a host hangs, its shards fail, its leader ignores its stop signal,
-    or its candidate for the leader is not eligible."""
+    """While one of these files exists, the work of a host hangs, its shards fail, or its candidate for the leader is
+    not eligible."""
 
     def __init__(self, history: Path, host: str) -> None:
         self.hangs = history.with_name(f"{host}.hangs")
         self.fails = history.with_name(f"{host}.fails")
-        self.lingers = history.with_name(f"{host}.lingers")
         self.lags = history.with_name(f"{host}.lags")
+
+    def lingers(self, token: int) -> Path:
+        """While this file exists, the leader with this token ignores its stop signal."""
+        return self.hangs.with_suffix(f".{token}.lingers")

@@ -6,6 +6,7 @@ import signal
 import threading
 import time
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from testbed.report import Failure
@@ -16,7 +17,7 @@ from . import accounts, registrations
 from .checks.disturbances import Kind
 from .checks.events import instances_gone
 from .cluster import Cluster, names
-from .history import Reader, Recorder
+from .history import Entry, Reader, Recorder
 from .machine import LOCKS, RESOURCES, Machine
 
 Victims = list[Machine]
@@ -27,16 +28,25 @@ RECOVERY = 90
 # A cluster is steady once it has worked without any change for these seconds, or for `lease` if that is longer.
 QUIET = 2.5
 
+# The seconds that an operator's command takes in a healthy cluster.
+COMMAND_TIME = 0.1
+
 
 class Scene:
     def __init__(self, cluster: Cluster) -> None:
         self.cluster, self.dice = cluster, random.Random()
         self.record, self.history = Recorder(cluster.deployment.history, "test"), Reader(cluster.deployment.history)
-        # What happens during the current fault.
-        self.meanwhile: Callable[[], None] | None = None
+        # What happens during the current step. It returns False if it waits for a later moment.
+        self.meanwhile: Callable[[], bool] | None = None
+        # Whether the current step is an interruption of another one.
+        self.is_interrupting = False
+        # What the current step has left to do. The schedule closes it when no interruption is pending.
+        self.unfinished = contextlib.ExitStack()
+        # The disturbances that are in progress.
+        self.ongoing: list[tuple[Kind, Victims]] = []
         self.daemons: dict[tuple[int, str], int | None] = {}
         self.entries_read = 0
-        self.last_steady = time.monotonic()
+        self.last_steady = self.last_disturbed = time.monotonic()
 
     def others(self, victims: Victims) -> Victims:
         return [machine for machine in self.cluster.healthy() if machine not in victims]
@@ -50,26 +60,45 @@ class Scene:
         details |= {"coordinator": coordinator, "voters": voters, "candidates": candidates}
         details |= {"members": names(cluster.machines), "is_mixed": cluster.is_mixed, "began": time.monotonic()}
         cluster.impaired = impaired + victims
+        self.ongoing.append((kind, victims))
+        self.last_disturbed = time.monotonic()
         try:
             yield
         finally:
+            self.ongoing.pop()
             cluster.impaired = impaired
             self.record("disturbance", kind=kind, hosts=names(victims), **details)
+
+    def allow_overlap(self, within: float = 0) -> bool:
+        """Marks a moment at which a step is half done. Returns whether other steps have run.
+
+        They start after a random time of up to `within` seconds.
+        """
+        meanwhile, self.meanwhile = self.meanwhile, None
+        if not meanwhile:
+            return False
+        if within:
+            pause(self.dice.uniform(0, within))
+        if meanwhile():
+            return True
+        self.meanwhile = meanwhile
+        return False
 
     def hold(self, seconds: float | None = None) -> None:
         """Lets a fault last. By default, that is shorter than the tolerance, about as long as a lease, or longer."""
         tolerance = self.cluster.timing().outage_tolerance
         lengths = [0.3, 0.7 * tolerance, tolerance + 1, tolerance + 3, tolerance + 6]
-        meanwhile, self.meanwhile = self.meanwhile, None
-        if meanwhile and not seconds and self.dice.random() < 0.4:
+        if self.is_interrupting and self.dice.random() < 0.6:
+            # The programs keep their leases over a short fault, so the interrupted step still concerns them afterwards.
+            lengths = [0.3, 0.3 * tolerance]
+        if self.meanwhile and not seconds and self.dice.random() < 0.4:
             self.hold_until_verdict(max(lengths))
         else:
             pause(seconds or self.dice.choice(lengths) * self.dice.uniform(0.8, 1.2))
         for witness in [machine for machine in self.cluster.healthy() if machine.programs][:1]:
             # The answer may take a second, and must not make the fault longer.
             threading.Thread(target=accounts.record_problems, args=[witness]).start()
-        if meanwhile:
-            meanwhile()
+        self.allow_overlap()
 
     def hold_until_verdict(self, longest: float) -> None:
         """An operator who reacts to a verdict acts while the leases of the dead member still run."""
@@ -84,6 +113,7 @@ class Scene:
         """Restarts an agent, and waits until it is ready."""
         with self.disturbing("stop" if number == signal.SIGTERM else "kill", [machine]):
             machine.stop_agent(number)
+            self.allow_overlap()
             machine.start_agent()
         self.await_ready(machine)
 
@@ -92,10 +122,28 @@ class Scene:
         what = f"`muster {arguments[0]}` on {machine.name}"
         eventually(lambda: machine.muster(*arguments) is not None, what, RECOVERY, 0.5, retry_on=Failure)
 
-    def leader(self) -> Machine | None:
+    def operate(self, machine: Machine, *arguments: str) -> None:
+        """Runs a command, which may overlap with another step. Only then may it fail, and is repeated."""
+        with ThreadPoolExecutor(1) as pool:
+            command = pool.submit(machine.muster, *arguments)
+            has_overlap = self.allow_overlap(within=COMMAND_TIME)
+        if has_overlap and isinstance(command.exception(), Failure):
+            self.insist(machine, *arguments)
+        else:
+            command.result()
+
+    def leader_write(self) -> Entry | None:
+        """The latest write under the leader's lock, unless that is vacant."""
         writes = self.history.since(time.monotonic() - 0.5, "write")
-        hosts = [write["host"] for write in writes if write["resource"] == "leader lock"]
-        return next((machine for machine in self.cluster.machines if machine.name in hosts[-1:]), None)
+        return next((write for write in reversed(writes) if write["resource"] == "leader lock"), None)
+
+    def leader(self) -> Machine | None:
+        write = self.leader_write()
+        return next((machine for machine in self.cluster.machines if write and machine.name == write["host"]), None)
+
+    def coordinator(self) -> Machine | None:
+        name, _ = self.cluster.roles()
+        return next((machine for machine in self.cluster.machines if machine.name == name), None)
 
     def await_ready(self, machine: Machine) -> None:
         eventually(machine.is_ready, f"the readiness of {machine.name}", RECOVERY, 0.2)

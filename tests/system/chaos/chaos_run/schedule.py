@@ -3,6 +3,7 @@
 import math
 import random
 import time
+from dataclasses import dataclass
 
 from testbed.report import Failure, log
 from testbed.schedule import pause
@@ -11,33 +12,49 @@ from testbed.wait import eventually
 from .checks.progress import missing_progress
 from .cluster import names
 from .conditions import ADAPTATION
+from .interruptions import draw_interruption
 from .machine import RESOURCES
 from .scene import RECOVERY, Scene, Victims
 from .steps import FOREGROUND, STEPS
 from .steps.step import minority
 
+# The chance that an interruption lets a moment of its step pass, so that later moments get some too.
+POSTPONED = 0.25
 
-def run(scene: Scene, dice: random.Random, enabled: list[str], seconds: float | None) -> None:
+
+@dataclass(frozen=True)
+class Plan:
+    steps: list[str]
+    interruptions: list[str]
+    # The share of the steps that get an interruption.
+    interrupted: float
+
+
+def run(scene: Scene, dice: random.Random, plan: Plan, seconds: float | None) -> None:
     """Runs each step whose precondition holds once, and then starts over until the time is up, if there is one."""
     start_cluster(scene)
     end = math.inf if seconds is None else time.monotonic() + seconds
     while time.monotonic() < end:
-        run_round(scene, dice, enabled, end)
+        if not run_round(scene, dice, plan, end):
+            # A lock may still be vacant after the last step.
+            scene.await_steady()
+            if not run_round(scene, dice, plan, end):
+                raise Failure("none of the steps applies to this cluster")
         if seconds is None:
             break
     await_progress(scene)
 
 
-def run_round(scene: Scene, dice: random.Random, enabled: list[str], end: float) -> None:
-    foreground, has_run = [name for name in enabled if name in FOREGROUND], False
-    for name in dice.sample(enabled, len(enabled)):
+def run_round(scene: Scene, dice: random.Random, plan: Plan, end: float) -> bool:
+    """Returns whether any step applies to the cluster."""
+    has_run = False
+    for name in dice.sample(plan.steps, len(plan.steps)):
         # How many numbers a step draws depends on the cluster's state, and must not affect the later steps.
         scene.dice.seed(dice.random())
-        has_run |= attempt(scene, name, foreground)
+        has_run |= attempt(scene, name, plan)
         if time.monotonic() >= end:
-            return
-    if not has_run:
-        raise Failure("none of the steps applies to this cluster")
+            break
+    return has_run
 
 
 def start_cluster(scene: Scene) -> None:
@@ -55,21 +72,21 @@ def start_cluster(scene: Scene) -> None:
     scene.await_steady()
 
 
-def attempt(scene: Scene, name: str, foreground: list[str]) -> bool:
+def attempt(scene: Scene, name: str, plan: Plan) -> bool:
     """Returns whether the step applies to the cluster."""
     step, settles = STEPS[name], scene.dice.random() < 0.8
-    if step.removes:
+    if step.removes or any(STEPS[other].removes for other in plan.interruptions):
         restart_readmitted(scene)
-    foreground = [other for other in foreground if other not in step.excludes]
+    foreground = [other for other in plan.steps if other in FOREGROUND and other not in step.excludes]
     choose = minority if step.impairs else step.choose
     if step.is_background and foreground and scene.dice.random() < 0.7 and (victims := choose(scene)):
-        scene.meanwhile = lambda: overlap(scene, foreground)
-    elif not (victims := step.choose(scene)):
-        return False
-    has_overlap = scene.meanwhile is not None
-    perform(scene, name, victims)
-    if has_overlap:
+        scene.meanwhile = lambda: overlap(scene, foreground, plan)
+        perform(scene, name, victims)
         restart_suspended(scene, victims)
+    elif victims := step.choose(scene):
+        perform_with_interruption(scene, name, victims, plan)
+    else:
+        return False
     if settles:
         scene.await_steady()
     else:
@@ -78,17 +95,43 @@ def attempt(scene: Scene, name: str, foreground: list[str]) -> bool:
     return True
 
 
-def overlap(scene: Scene, foreground: list[str]) -> None:
+def overlap(scene: Scene, foreground: list[str], plan: Plan) -> bool:
     for name in scene.dice.sample(foreground, min(2, len(foreground))):
         for machine in scene.cluster.healthy():
             scene.await_ready(machine)
         if victims := STEPS[name].choose(scene):
-            perform(scene, name, victims)
+            perform_with_interruption(scene, name, victims, plan)
         scene.record_status()
+    return True
+
+
+def perform_with_interruption(scene: Scene, name: str, victims: Victims, plan: Plan) -> None:
+    """An interruption that has found no moment during the step follows it without a rest."""
+    is_interrupted = bool(plan.interruptions) and scene.dice.random() < plan.interrupted
+    is_armed = is_interrupted and STEPS[name].is_interruptible
+    with scene.unfinished:
+        if is_armed:
+            scene.meanwhile = lambda: scene.dice.random() >= POSTPONED and interrupt(scene, plan)
+        perform(scene, name, victims)
+        is_unused, scene.meanwhile = scene.meanwhile is not None, None
+        if is_unused or (is_interrupted and not is_armed):
+            interrupt(scene, plan)
+
+
+def interrupt(scene: Scene, plan: Plan) -> bool:
+    """Returns whether an interruption applies at this moment."""
+    if not (drawn := draw_interruption(scene, plan.interruptions)):
+        return False
+    name, targets = drawn
+    scene.is_interrupting = True
+    perform(scene, name, targets)
+    scene.is_interrupting = False
+    return True
 
 
 def perform(scene: Scene, name: str, victims: Victims) -> None:
-    log(f"{'  meanwhile ' if scene.cluster.impaired else ''}{name}: {' '.join(names(victims))}")
+    relation = "  interrupted by " if scene.is_interrupting else "  meanwhile " if scene.cluster.impaired else ""
+    log(f"{relation}{name}: {' '.join(names(victims))}")
     step, began = STEPS[name], time.monotonic()
     try:
         step.run(scene, victims)

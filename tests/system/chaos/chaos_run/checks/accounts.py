@@ -10,7 +10,7 @@ from .disturbances import AGENT_DOWN, HOST_DOWN, NOT_VOTING, SILENT, Disturbance
 from .harms import Effect, Harm, harms
 
 # What an operator does. A stop becomes a fault when it exceeds the tolerance.
-OPERATIONS: set[Kind] = {"join", "leave", "drain", "move", "stop"}
+OPERATIONS: set[Kind] = {"join", "leave", "drain", "move", "revoke", "stop"}
 
 # The incidents of members, and the kinds that can have caused each phrase.
 ABSENCES = {"dead", "restarted", "removed", "outage", "degraded", "unreachable", "self-removed"}
@@ -102,7 +102,7 @@ def invented(period: Period) -> Iterator[str]:
                 causes += [one for one in stops if one.first <= start <= one.all_down + one.highest.longest_lock_lease]
         elif incident["type"] == "app-down" and "SIGKILL" in summary:
             moves = [one for one in period.operations if one.facts.get("lingers") and one.facts["holder"] in incident["hosts"]]
-            causes += [one for one in moves if one.first <= start <= one.last]
+            causes += [one for one in moves if one.first <= start <= (one.expiry if one.kind == "revoke" else one.last)]
         elif incident["type"] == "run-interrupted" and not causes and is_run_across_downgrade(incident, period):
             continue
         elif incident["type"] in ABSENCES:
@@ -203,6 +203,8 @@ def omitted(period: Period) -> Iterator[str]:
             yield f"the death of {subject} is told by {[one['summary'] for one in told]}"
     for job in having("terminated", period.history):
         planned = [one for one in period.operations if one.kind in ("drain", "move", "leave")]
+        if job["job"] == "leader":
+            planned += [one for one in period.operations if one.kind == "revoke" and one.facts["holder"] == job["host"]]
         ended = [one for one in period.faults if one.kind in {*HOST_DOWN, "programs"} and job["host"] in one.hosts]
         if any(one.first <= job["t"] <= one.horizon for one in planned + ended) or not period.faults:
             continue

@@ -2,7 +2,7 @@
 
 import math
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from ..crontab import MIN_HOLD, PERIOD
 from .disturbances import AGENT_DOWN, HOST_DOWN, NOT_VOTING, SILENT, Disturbance
@@ -72,7 +72,11 @@ def lost_leases(one: Disturbance) -> Iterator[Allowance]:
     if one.kind in {*HOST_DOWN, "programs"}:
         yield Allowance({*TERMINATION, Effect.SHORT_GRACE}, one.hosts, one.first, one.expiry)
     elif one.kind in {*SILENT, "pause-programs"}:
-        yield from beyond(tolerance, one, end, TERMINATION, one.hosts)
+        # A fault that exceeds the tolerance terminates jobs sooner if their coordinator was already silent.
+        onsets = [other.onset for other in one.earlier if one.precedes_failover_after(other)]
+        due = [onset + 0.95 * tolerance for onset in onsets]
+        for allowance in beyond(tolerance, one, end, TERMINATION, one.hosts):
+            yield replace(allowance, first=max(one.first, min([allowance.first, *due])))
     if one.kind in ("pause-host", "pause-programs"):
         yield Allowance({Effect.SHORT_GRACE}, one.hosts, one.first, one.back)
     if one.kind in NOT_VOTING and one.breaks_quorum:
@@ -164,6 +168,8 @@ def planned_stops(one: Disturbance) -> Iterator[Allowance]:
         yield Allowance({Effect.SHARD_JOB}, one.hosts, one.first, one.back)
     if one.kind == "move":
         yield Allowance({Effect.LEADER_JOB}, {one.facts["holder"]}, one.first, one.last)
+    if one.kind == "revoke":
+        yield Allowance({Effect.LEADER_JOB}, {one.facts["holder"]}, one.first, one.expiry)
 
 
 RULES = [

@@ -11,7 +11,7 @@ from .timeline import Timeline
 
 Kind = Literal[
     "stop", "kill", "power-off", "pause-agent", "pause-host", "pause-programs", "programs", "hang", "fail", "crash",
-    "outage", "loss", "slow", "disk", "reinstall", "recovery", "join", "leave", "remove", "drain", "move",
+    "outage", "loss", "slow", "disk", "reinstall", "recovery", "join", "leave", "remove", "drain", "move", "revoke",
 ]  # fmt: skip
 
 # The kinds that end an agent and its programs, that end an agent, and in which an agent may not answer.
@@ -151,10 +151,14 @@ class Disturbance:
         working = voters.intersection(self.facts["members"]) - self.affected({*NOT_VOTING, "slow"})
         return 2 * len(working) <= len(voters)
 
-    def interrupts_failover_after(self, other: "Disturbance") -> bool:
-        """Whether it takes the quorum before the voters have replaced a coordinator that `other` silenced."""
+    def precedes_failover_after(self, other: "Disturbance") -> bool:
+        """Whether it begins before the voters have replaced a coordinator that `other` silenced."""
         has_coordinator = other.kind in SILENT and self.facts["coordinator"] in other.hosts and other.last > self.first
-        return has_coordinator and self.breaks_quorum and self.first - other.onset <= self.highest.lease + ELECTION
+        return has_coordinator and self.first - other.onset <= self.highest.lease + ELECTION
+
+    def interrupts_failover_after(self, other: "Disturbance") -> bool:
+        """Whether it also takes the quorum that the failover needs."""
+        return self.precedes_failover_after(other) and self.breaks_quorum
 
     @property
     def may_lose_ledgers(self) -> bool:

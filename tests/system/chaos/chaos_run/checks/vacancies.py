@@ -32,6 +32,9 @@ def of_holders(one: Disturbance) -> Iterator[Allowance]:
     if one.kind == "move":
         effects = {Effect.VACANT_LOCK, Effect.EMPTY_SERVICE}
         yield Allowance(effects, {one.facts["holder"]}, one.first, one.back, Role.HOLDER)
+    elif one.kind == "revoke":
+        # The holder works until its lease ends, so the lock is not vacant. Its endpoint is unlisted immediately.
+        yield Allowance({Effect.EMPTY_SERVICE}, {one.facts["holder"]}, one.first, one.expiry, Role.HOLDER)
     elif one.kind == "drain":
         yield until(one, one.back, Role.HOLDER, {Effect.EMPTY_SERVICE})
     elif one.kind == "fail":
@@ -106,7 +109,7 @@ def of_majority(one: Disturbance) -> Iterator[Allowance]:
 
 def of_all_successors(one: Disturbance) -> Iterator[Allowance]:
     """No healthy host competes."""
-    if one.kind in ("fail", "disk", "move") or one.is_too_short_for_election:
+    if one.kind in ("fail", "disk", "move", "revoke") or one.is_too_short_for_election:
         return
     last = min(one.back + RETURN, one.steady)
     if one.affected() >= set(one.facts["members"]):

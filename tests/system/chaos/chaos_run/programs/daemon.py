@@ -19,9 +19,13 @@ record, sabotage = Recorder(Path(history), host), Sabotage(Path(history), host)
 identity = {"job": job, "port": int(port), "pid": os.getpid()}
 
 
+def token() -> int:
+    return int(os.environ["MUSTER_TOKEN"])
+
+
 def write() -> None:
     if not sabotage.hangs.exists():
-        record("write", resource="leader lock", token=int(os.environ["MUSTER_TOKEN"]), holder=os.getpid())
+        record("write", resource="leader lock", token=token(), holder=os.getpid())
 
 
 signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM, stop])
@@ -32,7 +36,7 @@ while job == "leader" and not signal.sigpending():
 if (received := signal.sigwait([signal.SIGTERM, stop])) != stop:
     record("crash", trace=f"the {job} got the signal {received} in place of {stop}")
 record("terminated", **identity)
-while job == "leader" and sabotage.lingers.exists():
+while job == "leader" and sabotage.lingers(token()).exists():
     write()
     pause(0.1)
 # The last of these entries shows how much grace it got.

@@ -1,4 +1,4 @@
-"""The faults and the operations. Each begins in a whole cluster or during a fault, and ends what it has begun."""
+"""The faults and the operations. Each begins in a whole cluster or during another step, and ends what it has begun."""
 
 from . import (
     acknowledged,
@@ -22,5 +22,5 @@ FAULTS |= acknowledged.STEPS | tags.STEPS | neighbours.STEPS | registrations.STE
 OPERATIONS = rollouts.STEPS | scaling.STEPS | moves.STEPS | steering.STEPS | together.OPERATIONS
 STEPS = FAULTS | OPERATIONS
 
-# The steps that can happen during a fault.
+# The steps that can happen while a minority has a fault.
 FOREGROUND = [name for name in OPERATIONS if name not in ("downgrade", "replace-key")] + ["short-outages"]

@@ -111,7 +111,7 @@ def coordinator(scene: Scene) -> Victims:
 
 
 STEPS = {
-    f"acknowledge-{verb}-{whom}": Step(restart_after_orders(number), choose)
+    f"acknowledge-{verb}-{whom}": Step(restart_after_orders(number), choose, is_interruptible=False)
     for verb, number in [("kill", signal.SIGKILL), ("restart", signal.SIGTERM)]
     for whom, choose in [("coordinator", coordinator), ("all", all_agents)]
 }

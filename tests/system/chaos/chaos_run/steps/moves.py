@@ -1,9 +1,8 @@
-"""Operations that move the leader's lock."""
+"""Operations that move or revoke the leader's lock."""
 
-import signal
 import time
 
-from testbed.report import Failure
+from testbed.report import Failure, log
 from testbed.schedule import pause
 from testbed.wait import eventually
 
@@ -13,6 +12,9 @@ from ..scene import RECOVERY, Scene, Victims
 from .step import Step, everyone
 
 MOVE_TIMEOUT = 3
+
+# Shorter than every `--stop-timeout` of a leader, so that the move times out before the wrapper kills its command.
+LINGER_TIMEOUT = 1
 
 
 def healthy_leader(scene: Scene) -> Machine | None:
@@ -28,7 +30,7 @@ def drain(scene: Scene, victims: Victims) -> None:
     up = {host_of(one["name"]) for one in victim.agent.api.get("/v1/members")["members"] if one["verdict"] == "up"}
     has_standby = any(one.settings.is_candidate and one.name in up - {victim.name} for one in scene.cluster.machines)
     with scene.disturbing("drain", victims, has_standby=has_standby):
-        victim.muster("drain", "--locks")
+        scene.operate(victim, "drain", "--locks")
         pause(scene.dice.uniform(1, 5))
         if standbys(scene, victim):
             eventually(lambda: scene.leader() not in (None, victim), "a leader on another host", RECOVERY, 0.2)
@@ -40,12 +42,19 @@ def usually_the_leader(scene: Scene) -> Victims:
     return [leader] if leader and scene.dice.random() < 0.7 else everyone(scene)[:1]
 
 
+def linger(scene: Scene, holder: Machine) -> int:
+    """Makes the leader ignore its stop signal, so that it works until it is killed. Returns its token."""
+    token: int = eventually(scene.leader_write, "a write of the leader", RECOVERY, 0.1)["token"]
+    holder.sabotage.lingers(token).touch()
+    return token
+
+
 def move(scene: Scene, victims: Victims) -> None:
-    """The holder may ignore TERM, and the coordinator may then restart before the timeout."""
+    """The holder may ignore its stop signal, so that the move times out."""
     holder, target = victims
-    lingers, restarts = scene.dice.choice([(False, False), (True, False), (True, True)])
-    coordinator = [one for one in scene.cluster.healthy() if one.name == scene.cluster.roles()[0]]
-    began = time.monotonic()
+    # Only such a move lasts long enough for an interruption.
+    lingers = scene.meanwhile is not None or scene.dice.random() < 0.5
+    timeout, began = LINGER_TIMEOUT if lingers else MOVE_TIMEOUT, time.monotonic()
 
     def is_waiting() -> bool:
         waiters = target.agent.api.get("/v1/locks/leader/waiters")["waiters"]
@@ -56,17 +65,19 @@ def move(scene: Scene, victims: Victims) -> None:
 
     eventually(is_waiting, f"a waiter on {target.name}", RECOVERY, 0.2)
     if lingers:
-        holder.sabotage.lingers.touch()
-    with scene.disturbing("move", [], holder=holder.name, timeout=MOVE_TIMEOUT, lingers=lingers):
-        options = ["--move=leader", f"--to={target.settings.name}", f"--timeout={MOVE_TIMEOUT}s"]
+        linger(scene, holder)
+    with scene.disturbing("move", [], holder=holder.name, timeout=timeout, lingers=lingers):
+        options = ["--move=leader", f"--to={target.settings.name}", f"--timeout={timeout}s"]
         command = target.host.start("move", *target.agent.command("locks", *options))
+        ordered = time.monotonic()
         eventually(lambda: hosts_with("terminated"), f"the move to stop the leader on {holder.name}", interval=0.1)
-        if restarts and coordinator:
-            scene.restart(coordinator[0], scene.dice.choice([signal.SIGTERM, signal.SIGKILL]))
+        if lingers and scene.dice.random() < 0.75:
+            # An interruption then starts shortly before the timeout, and ends after it.
+            pause(max(0, ordered + 0.6 * timeout - time.monotonic()))
+        has_overlap = scene.allow_overlap(within=0.3 * timeout)
         successors = eventually(lambda: hosts_with("started"), "the end of the move", RECOVERY, 0.2)
-    holder.sabotage.lingers.unlink(missing_ok=True)
     eventually(lambda: command.poll() is not None, "the exit of `muster locks --move`", RECOVERY)
-    if not restarts and not scene.cluster.impaired and (command.returncode, successors[0]) != (0, target.name):
+    if not has_overlap and not scene.cluster.impaired and (command.returncode, successors[0]) != (0, target.name):
         raise Failure(f"the move to {target.name} exited with status {command.returncode}, and {successors[0]} leads")
 
 
@@ -76,4 +87,36 @@ def leader_and_standby(scene: Scene) -> Victims:
     return [leader, scene.dice.choice(targets)] if leader and (targets := standbys(scene, leader)) else []
 
 
-STEPS = {"drain": Step(drain, usually_the_leader), "move": Step(move, leader_and_standby)}
+def revoke(scene: Scene, victims: Victims) -> None:
+    """Returns while the holder still works. Without a quorum, the request may fail."""
+    (holder,) = victims
+    token, operator = linger(scene, holder), scene.dice.choice(scene.others([holder]) or [holder])
+    is_steady = scene.last_steady > scene.last_disturbed
+
+    def has_stopped() -> bool:
+        writes = scene.history.since(time.monotonic() - 0.5, "write")
+        return not any(write["resource"] == "leader lock" and write["token"] == token for write in writes)
+
+    with scene.disturbing("revoke", [], holder=holder.name, lingers=True):
+        try:
+            operator.muster("locks", "--take=leader", f"--token={token}")
+        except Failure as failure:
+            if is_steady:
+                raise
+            log(f"  {failure}")
+            holder.sabotage.lingers(token).unlink()
+            return
+    scene.unfinished.callback(eventually, has_stopped, f"the revoked leader on {holder.name} to stop", RECOVERY, 0.1)
+
+
+def revocable_leader(scene: Scene) -> Victims:
+    """Release 0.6 releases a lock too early if it is revoked while its agent restarts."""
+    leader, cluster = scene.leader(), scene.cluster
+    return [leader] if leader and (cluster.deployment.is_earlier or not cluster.is_mixed) else []
+
+
+STEPS = {
+    "drain": Step(drain, usually_the_leader),
+    "move": Step(move, leader_and_standby),
+    "revoke": Step(revoke, revocable_leader),
+}

@@ -21,6 +21,7 @@ def split(both_ways: bool) -> Action:
         can_send = not both_ways and targets == hosts(victims)
         with scene.disturbing("outage", victims, can_send=can_send), partition(sources, targets, both_ways):
             pause(scene.cluster.timing().outage_tolerance + scene.dice.uniform(1, 8))
+            scene.allow_overlap()
 
     return run
 
@@ -38,6 +39,7 @@ def short_outages(scene: Scene, victims: Victims) -> None:
     for _ in range(3 if tolerance < 5 else 1):
         with scene.disturbing("outage", victims), packet_loss(hosts(victims), 100):
             pause(tolerance * scene.dice.choice([0.85, scene.dice.uniform(0.1, 0.85)]))
+            scene.allow_overlap()
         pause(scene.dice.uniform(0.5, 3))
 
 
@@ -45,6 +47,7 @@ def lose_packets(scene: Scene, victims: Victims) -> None:
     percent = scene.dice.choice([10, 30, 60])
     with scene.disturbing("loss", victims, percent=percent), packet_loss(hosts(victims), percent):
         pause(6)
+        scene.allow_overlap()
 
 
 STEPS = {

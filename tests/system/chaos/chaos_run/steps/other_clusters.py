@@ -131,6 +131,6 @@ STEPS = {
     "mistaken-join": Step(
         mistaken_join, able_to_meet, is_background=True, impairs=False, excludes=("leave", "remove", "replace-hosts")
     ),
-    "reuse-dead-address": Step(reuse_dead_address, able_to_lose_its_address),
+    "reuse-dead-address": Step(reuse_dead_address, able_to_lose_its_address, is_interruptible=False),
     "reuse-retired-address": Step(reuse_retired_address, able_to_lose_its_address),
 }

@@ -80,6 +80,7 @@ def sabotage(hangs: bool) -> Action:
                 file = victim.sabotage.hangs if hangs else victim.sabotage.fails
                 file.touch()
                 stack.callback(file.unlink)
+            scene.allow_overlap(within=3)
             eventually(is_taken_over, lambda: f"other hosts to take over {waiting}", RECOVERY + BACKOFF, 0.2)
 
     return run

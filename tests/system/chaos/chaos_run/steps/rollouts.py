@@ -36,6 +36,7 @@ def change_timing(reloads: bool) -> Action:
             if reloads:
                 victim.write_settings()
                 victim.muster("reload")
+                scene.allow_overlap()
             else:
                 scene.restart(victim)
 
@@ -51,7 +52,7 @@ def rotate_key(scene: Scene, victims: Victims) -> None:
     if scene.cluster.impaired:
         scene.insist(victims[0], "keys", "rotate", "--timeout=5s")
     else:
-        victims[0].muster("keys", "rotate")
+        scene.operate(victims[0], "keys", "rotate")
 
 
 def able_to_rotate(scene: Scene) -> Victims:

@@ -14,6 +14,7 @@ def add_host(scene: Scene, is_essential: bool = False) -> None:
     machine = scene.cluster.add(is_essential)
     with scene.disturbing("join", [machine]):
         machine.power_on()
+        scene.allow_overlap(within=1)
         scene.await_ready(machine)
 
 
@@ -30,7 +31,7 @@ def leave(scene: Scene, victims: Victims) -> None:
     for victim in victims:
         with scene.disturbing("leave", [victim]):
             victim.record("retired")
-            victim.muster("leave")
+            scene.operate(victim, "leave")
             eventually(lambda: victim.agent.process.poll() is not None, f"the exit of the agent of {victim.name}")
             victim.kill_programs()
         scene.cluster.discard(victim)

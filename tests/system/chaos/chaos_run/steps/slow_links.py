@@ -65,6 +65,7 @@ def slow_down(shape: Callable[[Slowdown], None]) -> Step:
         log(f"  round trips of up to {slowdown.round_trip:.2f} s")
         with scene.disturbing("slow", victims, round_trip=slowdown.round_trip + slowdown.distance, lease=lease):
             shape(slowdown)
+            scene.allow_overlap()
             slowdown.delay(0)
 
     return Step(run, one_or_all)

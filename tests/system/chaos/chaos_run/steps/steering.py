@@ -1,7 +1,6 @@
 """Operations that decide who leads next, or that nobody else does."""
 
 import contextlib
-import signal
 import time
 
 from testbed.report import Failure
@@ -43,21 +42,20 @@ def steer(scene: Scene, victims: Victims) -> None:
 
         with scene.disturbing("power-off" if loses_host else "programs", victims):
             (holder.power_off if loses_host else holder.kill_programs)()
+            has_overlap = scene.allow_overlap(within=1)
             successor = eventually(successors, "the next leader", RECOVERY, 0.2)[0]
             (holder.power_on if loses_host else holder.start_programs)()
-    if successor != first["host"] and (expected.get(successor) or not scene.cluster.impaired):
+    if successor != first["host"] and (expected.get(successor) or not (has_overlap or scene.cluster.impaired)):
         raise Failure(f"{successor} leads after {holder.name}, although the waiters were {waiters}")
 
 
 def pause_failover(scene: Scene, victims: Victims) -> None:
-    """The leader's check fails during maintenance, which may include a restart of the coordinator."""
+    """The leader's check fails during maintenance."""
     (holder,) = victims
-    coordinator = [one for one in scene.cluster.healthy() if one.name == scene.cluster.roles()[0]]
     scene.insist(scene.dice.choice(scene.cluster.healthy()), "locks", "--pause=leader")
     with scene.disturbing("hang", victims, is_paused=True):
         holder.sabotage.hangs.touch()
-        if coordinator and scene.dice.random() < 0.5:
-            scene.restart(coordinator[0], scene.dice.choice([signal.SIGTERM, signal.SIGKILL]))
+        scene.allow_overlap(within=1)
         pause(MAINTENANCE)
         holder.sabotage.hangs.unlink()
         began = time.monotonic()

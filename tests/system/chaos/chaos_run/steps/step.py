@@ -18,12 +18,14 @@ class Step:
     voids: tuple[str, ...] = ()
     # Whether a running agent may be removed. Repeated removals delay its readmission by minutes.
     removes: bool = False
-    # Whether another step may happen while this one holds.
+    # Whether whole operations may happen while this one holds.
     is_background: bool = False
     # Whether its victims are out of service meanwhile, so that they must be a minority.
     impairs: bool = True
     # The steps that must not happen meanwhile.
     excludes: tuple[str, ...] = ()
+    # Whether an interruption may start before its end. Otherwise that follows it immediately.
+    is_interruptible: bool = True
 
 
 def everyone(scene: Scene) -> Victims:

@@ -30,6 +30,7 @@ def restart_together(number: int) -> Action:
     def run(scene: Scene, victims: Victims) -> None:
         with scene.disturbing("stop" if number == signal.SIGTERM else "kill", victims):
             in_parallel(restart, victims)
+        scene.allow_overlap(within=1)
         in_parallel(scene.await_ready, victims)
 
     return run
