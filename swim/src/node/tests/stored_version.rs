@@ -2,7 +2,7 @@
 //! the real data directories.
 
 use super::harness::{TestNode, address, identity};
-use super::peers::Network;
+use super::peers::{Network, peer};
 use super::views::LINEAGE;
 use super::{name, secs};
 use crate::agreement::{ROSTER, encode_roster};
@@ -11,7 +11,7 @@ use crate::history::{
     AgreedTiming, Change, Cut, Roster, StateUpdate, Version, Voter, Voters, key_of,
 };
 use crate::members::Instance;
-use crate::wire::{Frame, LineageHash, Versions};
+use crate::wire::{Frame, LineageHash, Message, Versions};
 use crate::{Action, Config, Node, PersistentState, SeedError};
 
 const NAMES: [&str; 3] = ["a", "b", "c"];
@@ -105,6 +105,16 @@ fn only_a_majority_of_this_release_raises_the_version() {
     network.add(start(2, &roster, limits::PROTOCOL), Some(1));
     network.wait(secs(40));
     assert_eq!(versions(&network), [limits::OLDEST_PROTOCOL; 3]);
+}
+
+/// A voter that remembers an address sends its votes there, without opening a stream first.
+#[test]
+fn datagrams_count_only_from_known_members_of_this_release() {
+    let mut node = start(0, &old_roster(3, false), limits::PROTOCOL);
+    let (voter, seq, target) = (peer("b", 2), 5, Instance(100));
+    node.receive(&voter, Message::Ping { seq, target }, &[]);
+    assert_eq!(node.messages_to(voter.addr), []);
+    assert_eq!(node.node.stats().dropped.version, 1);
 }
 
 #[test]
