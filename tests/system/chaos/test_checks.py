@@ -68,8 +68,8 @@ def ledger(t: float, token: int, outcome: str, *version: int) -> Entry:
     return entry("lock-ledger", t, began=t - 0.5, token=token, outcome=outcome, version=list(version))
 
 
-def repetition(reason: str, is_upgraded: bool = True) -> Entry:
-    return entry("repetition-not-done", 2, call="c", reason=reason, is_upgraded=is_upgraded)
+def repetition(reason: str) -> Entry:
+    return entry("repetition-not-done", 2, call="c", reason=reason)
 
 
 def dead(t, subject="h2/1"):
@@ -155,7 +155,6 @@ TAGGED = [entry("tagged", 1, key="a", value="1"), entry("tagged", 2, key="b", va
 KEPT = entry("write", 4, resource="register", token=1, holder=1)
 STORED = entry("stored", 1, job="j", step=2)
 WRITTEN = ledger(1, 1, "written", 1, 0)
-DELETED = entry("lock-ledgers-deleted", 2, began=1.5)
 KILLED = fault("kill", 1, "h2")
 SKIPPED = entry("cron", 14, due=13, status=124)
 GROWTH = [event(1), view(2, 2, "h1/1"), view(4, 3, "h1/1", "h2/1"), event(5, view=3)]
@@ -224,11 +223,6 @@ CASES = {
             [fault("power-off", 1, "h1", "h2", began=10)],
             [fault("power-off", 1, "h1", "h3", began=10)],
         ),
-        (
-            [account(incident("run-interrupted", 11, 11, "h2"))],
-            [entry("lock-ledgers-deleted", 12, began=11.5)],
-            [entry("lock-ledgers-deleted", 20, began=19)],
-        ),
         ([*DIED, entry("wiped", 25, "h1")], [account(incident("restarted", 10, 19, "h2"))], [account()]),
         (DIED, [account(death())], [account(death(), death())]),
         (
@@ -291,8 +285,6 @@ CASES = {
         (holds("h1", 1, 1), holds("h2", 2, 2), holds("h2", 1, 2)),
     ],
     "no rollback": [
-        ([WRITTEN, DELETED, ledger(4, 3, "read")], [], [ledger(3, 2, "written", 2, 0)]),
-        ([WRITTEN, DELETED, ledger(3, 2, "read")], [ledger(4, 3, "read")], [ledger(4, 3, "read", 1, 0)]),
         ([WRITTEN], [ledger(2, 2, "read", 1, 0)], [ledger(2, 2, "read")]),
         ([WRITTEN, ledger(2, 2, "read", 1, 1)], [ledger(3, 3, "read", 1, 1)], [ledger(3, 3, "read", 1, 0)]),
         ([WRITTEN, ledger(2, 2, "read", 1, 0)], [ledger(2.1, 1, "unknown", 1, 1)], [ledger(2.1, 1, "written", 1, 1)]),
@@ -305,7 +297,7 @@ CASES = {
     ],
     "a lock's ledger survives": [([WRITTEN, ledger(15, 2, "lost")], [fault("kill", 1, *HOSTS)], [KILLED])],
     "true outcomes": [
-        ([EXECUTED], [repetition("unreached"), repetition("other-life", False)], [repetition("other-life")]),
+        ([EXECUTED], [repetition("unreached")], [repetition("other-life")]),
         ([entry("call", 2, call="c", outcome="not-done")], [], [EXECUTED]),
         ([entry("call", 2, call="c", outcome="answered", answer="c")], [EXECUTED], []),
         ([entry("call", 2, call="c", outcome="unknown"), EXECUTED], [], [EXECUTED]),
@@ -423,8 +415,6 @@ CASES = {
         ),
     ],
     "unexplained skipped cron job": [
-        ([SKIPPED], [fault("kill", 1, "h1", is_mixed=True)], [fault("kill", 1, "h1")]),
-        ([SKIPPED], [fault("kill", 1, "h1", is_mixed=True)], [fault("kill", 1, "h2", is_mixed=True)]),
         ([SKIPPED], [ran(13, "h2", 13)], []),
         ([SKIPPED], [ran(12, "h2", 1)], [ran(10, "h2", 1)]),
         ([SKIPPED], [ran(12, "h2", 1)], [ran(12, "h2", 4)]),
@@ -440,14 +430,12 @@ CASES = {
     ],
     "unexplained repeated cron job": [
         *(
-            (RAN_TWICE, [fault(kind, 5, "h2", began=12, is_mixed=True)], [fault(kind, 5, "h2", began=12)])
+            (RAN_TWICE[:1], [], [RAN_TWICE[1], fault(kind, 5, "h2", began=12)])
             for kind in ("power-off", "outage", "kill", "programs", "pause-host")
         ),
         (RAN_TWICE, [fault("recovery", 9, *HOSTS)], [fault("power-off", 9, *HOSTS)]),
         (RAN_TWICE, [fault("reinstall", 5, "h3")], [fault("kill", 5, "h3")]),
         (RAN_TWICE[:1], [], [RAN_TWICE[1], fault("pause-programs", 5, "h3")]),
-        (RAN_TWICE[:1], [], [RAN_TWICE[1], fault("power-off", 9, "h1", began=13, is_mixed=True)]),
-        (RAN_TWICE[:1], [], [RAN_TWICE[1], fault("outage", 1, "h2", began=12, is_mixed=True)]),
     ],
     "registrations survive": [
         ([REGISTERED], [kept(a={"beat": "passing"})], [kept(a={"beat": "critical"})]),
@@ -459,7 +447,6 @@ CASES = {
         ([*TAGGED, entry("tags", 4, tags={})], [entry("wiped", 3)], [entry("wiped", 3, "h2")]),
     ],
     "unexplained vacant lock": [
-        ([*vacant(10, 20), fault("stop", 0.1, "h2")], [fault("stop", 0.2, "h1", began=14, is_mixed=True)], [fault("stop", 0.2, "h1", began=14)]),
         *((vacant(10, 15), [fault("power-off", 9, host)], [fault("power-off", 9, "h4")]) for host in HOSTS),
         (vacant(10, 15), [KILLED], [fault("join", 1, "h4")]),
         (vacant(10, 15), [KILLED], [revocation()]),

@@ -8,8 +8,6 @@ from .timing import PRESETS, Timing
 
 MOST_MEMBERS = 9
 NAME_BYTES, TAG_BYTES, TAG_COUNT = 128, 1024, 64
-# The room in the tags that a member with services needs for a downgrade.
-SERVICE_BYTES = 100
 
 VALUES: dict[str, list[float]] = {
     "outage_tolerance": [1, 1, 2, 2, 3, 3, 5, 5, 8, 20],
@@ -71,7 +69,7 @@ class Fleet:
             name = f"{name}-é ".encode().ljust(NAME_BYTES, b"n").decode()
         if dice.random() < self.at_limits:
             has_services = is_essential or dice.random() < 0.5
-            tags = padded(tags, TAG_COUNT - has_services, TAG_BYTES - SERVICE_BYTES * has_services)
+            tags = padded(tags, TAG_COUNT, TAG_BYTES)
         return Settings(
             name=name,
             preset=self.preset,

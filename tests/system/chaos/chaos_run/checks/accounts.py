@@ -103,8 +103,6 @@ def invented(period: Period) -> Iterator[str]:
         elif incident["type"] == "app-down" and "SIGKILL" in summary:
             moves = [one for one in period.operations if one.facts.get("lingers") and one.facts["holder"] in incident["hosts"]]
             causes += [one for one in moves if one.first <= start <= (one.expiry if one.kind == "revoke" else one.last)]
-        elif incident["type"] == "run-interrupted" and not causes and is_run_across_downgrade(incident, period):
-            continue
         elif incident["type"] in ABSENCES:
             each = [causes_of_absence(incident, host, period) for host in incident["hosts"]]
             causes = each[0] if all(each) else without_quorum
@@ -120,12 +118,6 @@ def invented(period: Period) -> Iterator[str]:
             jobs = [one for one in period.harms if one.effect is Effect.LOCK_JOB and one.host in incident["hosts"]]
             if any(start <= one.first <= end + SLACK for one in jobs):
                 yield f"a job was terminated, but: {summary}"
-
-
-def is_run_across_downgrade(incident: Entry, period: Period) -> bool:
-    """docs/upgrading.md, "Downgrade": version 7 cannot record the exit status of a run that was committed before."""
-    downgrades = having("lock-ledgers-deleted", period.history)
-    return any(one["began"] - SLACK <= incident["start"] <= one["t"] for one in downgrades)
 
 
 def is_expired_check(incident: Entry, period: Period) -> bool:

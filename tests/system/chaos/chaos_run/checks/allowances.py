@@ -106,30 +106,17 @@ def unreleased_cron_locks(one: Disturbance) -> Iterator[Allowance]:
             yield Allowance({Effect.SKIPPED_CRON}, one.hosts, next_due, end, Role.HOLDER)
 
 
-def undecided_cron_jobs(one: Disturbance) -> Iterator[Allowance]:
-    """docs/upgrading.md: at version 7, a job that a change of coordinator delays beyond its `--min-hold` does not run."""
-    if one.is_mixed and one.coordinated is not None and one.kind in AGENT_DOWN:
-        yield Allowance({Effect.SKIPPED_CRON}, EVERYWHERE, one.first, max(one.all_down, one.coordinated) + one.failover)
-
-
 def late_cron_jobs(one: Disturbance) -> Iterator[Allowance]:
     if one.kind in ("pause-host", "pause-programs") and one.last - one.first >= 0.8 * MIN_HOLD:
         yield Allowance({Effect.LATE_CRON}, one.hosts, one.first, one.last)
 
 
 def repeated_cron_jobs(one: Disturbance) -> Iterator[Allowance]:
-    """Only a recovery, a host with a cluster of its own, or the previous release repeats a job."""
+    """Only a recovery, or a host with a cluster of its own, repeats a job."""
     effects = {Effect.REPEATED_CRON}
     if one.kind in ("recovery", "reinstall"):
         for role in Role.VICTIM, Role.SUCCESSOR:
             yield Allowance(effects, one.hosts, one.first, one.last, role)
-    if not one.is_mixed:
-        return
-    if one.kind in {*HOST_DOWN, "programs"}:
-        yield Allowance(effects, one.hosts, one.first, one.last)
-    elif one.kind in {*SILENT, "pause-programs"} and not is_light_loss(one) and not one.is_routine:
-        # If a majority is silent, it is the other hosts that are cut off.
-        yield from beyond(one.lowest.outage_tolerance, one, one.last, effects, EVERYWHERE if one.breaks_quorum else one.hosts)
 
 
 def slow_links(one: Disturbance) -> Iterator[Allowance]:
@@ -177,7 +164,6 @@ RULES = [
     lost_leases,
     interrupted_cron_jobs,
     unreleased_cron_locks,
-    undecided_cron_jobs,
     late_cron_jobs,
     repeated_cron_jobs,
     slow_links,

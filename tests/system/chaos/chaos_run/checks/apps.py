@@ -26,12 +26,12 @@ def check_calls(history: list[Entry]) -> Iterator[Violation]:
 
 
 def check_repeated_calls(history: list[Entry]) -> Iterator[Violation]:
-    """A call with a key to an instance that has ended is `unknown`, except with release 0.5.
+    """A call with a key to an instance that has ended is `unknown`.
 
     `check_calls` counts the executions, and checks the answers to repetitions.
     """
     for call in having("repetition-not-done", history):
-        if call["reason"] in ("other-life", "member-gone") and call["is_upgraded"]:
+        if call["reason"] in ("other-life", "member-gone"):
             yield Violation(call["t"], "true outcomes", f"{call['call']} was repeated, and is not-done ({call['reason']})")
 
 

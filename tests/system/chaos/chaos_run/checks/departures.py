@@ -17,5 +17,5 @@ def check_departures(history: list[Entry]) -> Iterator[Violation]:
         if not verdict or verdict["type"] != "member-dead":
             continue
         own = [one for one in every if end["host"] in one.hosts and one.first <= verdict["t"] and end["t"] <= one.last]
-        if own and all(one.is_routine and not one.is_mixed for one in own):
+        if own and all(one.is_routine for one in own):
             yield Violation(verdict["t"], "departure", f"{end['stopped']} stopped gracefully, but was declared dead")

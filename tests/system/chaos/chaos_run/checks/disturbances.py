@@ -70,8 +70,6 @@ class Disturbance:
     readmissions: dict[str, float] = field(default_factory=dict)
     # The disturbances that were still in effect at its start.
     earlier: list["Disturbance"] = field(default_factory=list)
-    # Those whose hosts may still have had leases from before.
-    recent: list["Disturbance"] = field(default_factory=list)
 
     @property
     def is_routine(self) -> bool:
@@ -80,11 +78,6 @@ class Disturbance:
         is_tolerant = self.lowest.outage_tolerance >= PRESETS["lan"].outage_tolerance
         faults = [one for one in self.earlier if one.kind in {*NOT_VOTING, "slow"} and not one.is_too_short_for_election]
         return is_quick and is_tolerant and (not self.breaks_quorum or all(one.is_routine for one in faults))
-
-    @property
-    def is_mixed(self) -> bool:
-        """Whether the cluster has the version of the previous release, and only its guarantees."""
-        return bool(self.facts.get("is_mixed"))
 
     @property
     def is_limping(self) -> bool:
@@ -105,8 +98,7 @@ class Disturbance:
 
     @property
     def lock_lease(self) -> float:
-        """A coordinator of the previous release adapts it by other rules."""
-        return self.highest.longest_lock_lease if self.is_mixed else self.highest.lock_lease(self.latency)
+        return self.highest.lock_lease(self.latency)
 
     @property
     def election(self) -> float:
@@ -227,7 +219,6 @@ def disturbances(history: list[Entry]) -> list[Disturbance]:
         moments = timeline.next_steady(entry["t"]), down[0], down[-1]
         new = Disturbance(entry["kind"], set(entry["hosts"]), *span, entry, *timings, *moments, conditions)
         new.earlier = [one for one in found if one.back > new.first and one.kind != "fail"]
-        new.recent = [one for one in found if one.all_down + one.lock_lease > new.first]
         new.downtime, new.coordinated = downtime(new, exits, starts), coordinated(new, elected)
         new.ready = max((next_time(readiness, host, new.last) for host in new.hosts), default=math.inf)
         new.readmissions = readmissions(new, events)

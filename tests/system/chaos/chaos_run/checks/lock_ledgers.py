@@ -13,23 +13,15 @@ def confirmations(history: list[Entry]) -> list[Entry]:
 
 
 def check_versions(history: list[Entry]) -> Iterator[Violation]:
-    """A read has at least what this or an earlier holder ever read or wrote, and never a refused write.
-
-    `muster downgrade` deletes the ledger. It is then empty until the next write, and no deleted version returns.
-    """
-    faults, newest, deleted = windows(history), None, list[int]()
-    deletions = list(having("lock-ledgers-deleted", history))
+    """A read has at least what this or an earlier holder ever read or wrote, and never a refused write."""
+    faults, newest = windows(history), None
     refused = {tuple(one["version"]) for one in having("lock-ledger", history) if one["outcome"] == "closed"}
     for one in sorted(confirmations(history), key=lambda one: one["token"]):
         detail = f"{one['host']} with token {one['token']} read {one['version']}"
         if tuple(one["version"]) in refused:
             yield Violation(one["t"], "closed writes nothing", detail)
-        if [] < one["version"] <= deleted:
-            yield Violation(one["t"], "no rollback", f"{detail}, which was deleted")
-        elif newest is None or one["version"] >= newest["version"]:
+        if newest is None or one["version"] >= newest["version"]:
             newest = one
-        elif not one["version"] and any(newest["began"] <= of["t"] and of["began"] <= one["t"] for of in deletions):
-            newest, deleted = one, newest["version"]
         elif not any(is_void(what, faults, *sorted([newest["t"], one["t"]])) for what in ("copies", "verdicts")):
             yield Violation(one["t"], "no rollback", f"{detail}, but {newest['version']} was {newest['outcome']}")
 

@@ -20,7 +20,7 @@ def missing_progress(history: list[Entry], since: float, ports: dict[str, int], 
     if len(ports) > 1:
         successes["a ledger write"] = having("stored", recent)
     uses = {entry["outcome"] for entry in having("lock-ledger", recent)}
-    if len(ports) > 1 and "earlier-release" not in uses:
+    if len(ports) > 1:
         missing += [f"a lock's ledger that was {outcome}" for outcome in ("read", "written") if outcome not in uses]
     for what, entries in successes.items():
         missing += [f"{what} on {host}" for host in sorted(ports.keys() - {entry["host"] for entry in entries})]

@@ -93,13 +93,6 @@ def of_coordinator(one: Disturbance) -> Iterator[Allowance]:
         yield until(one, failed + one.failover)
 
 
-def of_earlier_handover(one: Disturbance) -> Iterator[Allowance]:
-    """docs/upgrading.md: at version 7, a handover starts the lease of an absent holder again."""
-    if one.is_mixed and one.coordinated is not None and one.kind in ("stop", "leave"):
-        absent = {host for other in one.recent if other.kind in AGENT_DOWN for host in other.hosts}
-        yield Allowance(VACANCY, absent | one.hosts, one.first, one.all_down + one.failover, Role.HOLDER)
-
-
 def of_majority(one: Disturbance) -> Iterator[Allowance]:
     """docs/locks.md, "Behavior during failures"."""
     if one.kind in {*NOT_VOTING, "slow"} and one.breaks_quorum:
@@ -130,7 +123,6 @@ RULES = [
     of_sending_holders,
     of_offers,
     of_coordinator,
-    of_earlier_handover,
     of_majority,
     of_all_successors,
     of_observer,

@@ -61,8 +61,8 @@ def keep_job_list(client: muster.Client) -> None:
                 outcome = "written"
         except muster.Refused as error:
             outcome = "unread" if is_read and error.problem == "closed" else error.problem
-        except muster.MusterError as error:
-            outcome = "earlier-release" if isinstance(error, muster.VersionMismatch) else "unknown"
+        except muster.MusterError:
+            outcome = "unknown"
         record("lock-ledger", began=began, token=lock.token, outcome=outcome, version=version)
 
     with client.lock("job-list") as lock:
@@ -105,20 +105,15 @@ def repeat_call(client: muster.Client) -> None:
     for attempt in range(4):
         pause(attempt + 0.5)
         with contextlib.suppress(muster.MusterError):
-            was_upgraded = is_upgraded(client)
             try:
                 called = client.call(member.name, "echo", number, deadline=2, instance=member.instance, key=number)
                 record("call", call=number, outcome="answered", answer=called.answer.decode())
             except muster.NotDone as error:
                 if attempt == 0:
                     return record("call", call=number, outcome="not-done")
-                record("repetition-not-done", call=number, reason=error.reason, is_upgraded=was_upgraded and is_upgraded(client))
+                record("repetition-not-done", call=number, reason=error.reason)
             except muster.OutcomeUnknown:
                 record("call", call=number, outcome="unknown")
-
-
-def is_upgraded(client: muster.Client) -> bool:
-    return (client.status().get("cluster_version") or 0) >= 8
 
 
 def answer(client: muster.Client) -> None:

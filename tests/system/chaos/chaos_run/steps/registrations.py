@@ -50,7 +50,7 @@ def register_services(scene: Scene, victims: Victims) -> None:
 
 
 def two_with_services(scene: Scene) -> Victims:
-    return [] if scene.cluster.is_mixed else [one for one in everyone(scene) if one.settings.has_services][:2]
+    return [one for one in everyone(scene) if one.settings.has_services][:2]
 
 
 STEPS = {"register-services": Step(register_services, two_with_services)}

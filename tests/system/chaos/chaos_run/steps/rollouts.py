@@ -114,9 +114,7 @@ def downgrade(scene: Scene, victims: Victims) -> None:
     def down() -> None:
         assert deployment.earlier
         scene.cluster.is_mixed = True
-        began = time.monotonic()
         scene.insist(operator, "downgrade")
-        operator.record("lock-ledgers-deleted", began=began)
         install(scene, victims, deployment.earlier)
 
     def up() -> None:
@@ -130,9 +128,8 @@ def downgrade(scene: Scene, victims: Victims) -> None:
 
 
 def able_to_downgrade(scene: Scene) -> Victims:
-    """Release 0.5 loses its quorum if a voter restarts while all disks are slow."""
     choose = scene.dice.choice([everyone, up_to(4)])
-    return choose(scene) if scene.cluster.deployment.earlier and not scene.cluster.conditions.sync else []
+    return choose(scene) if scene.cluster.deployment.earlier else []
 
 
 STEPS = {
