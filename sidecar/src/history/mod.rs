@@ -6,6 +6,7 @@
 
 mod coverage;
 mod file;
+mod fixed_hash;
 mod held;
 mod incidents;
 mod kinds;

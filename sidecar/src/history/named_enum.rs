@@ -75,9 +75,9 @@ macro_rules! open_enum {
         }
 
         /// Hashes the name, so that a new variant does not change the IDs of incidents.
-        impl std::hash::Hash for $name {
-            fn hash<H: std::hash::Hasher>(&self, state: &mut H) {
-                self.as_str().hash(state);
+        impl $crate::history::fixed_hash::FixedHash for $name {
+            fn write_to(&self, hasher: &mut siphasher::sip::SipHasher13) {
+                self.as_str().write_to(hasher);
             }
         }
 

@@ -1,11 +1,10 @@
 //! Records: what is kept of an event, and how they compare.
 
-use std::hash::{DefaultHasher, Hash, Hasher};
-
 use muster_client::shapes::Word;
 use muster_swim::EndpointState;
 use serde::{Deserialize, Serialize};
 
+use super::fixed_hash::hash;
 use super::kinds::{Cause, Health, Kind, Run, Silence, Topic};
 use super::time::Millis;
 use crate::shapes::{Case, Event};
@@ -363,10 +362,4 @@ pub(super) fn source(record: &Record) -> u64 {
     };
     let what = (&record.lock, &record.group, name);
     hash((&record.kind, member, what, is_failure_of_work(record)))
-}
-
-pub(super) fn hash(value: impl Hash) -> u64 {
-    let mut hasher = DefaultHasher::new();
-    value.hash(&mut hasher);
-    hasher.finish()
 }

@@ -1,5 +1,6 @@
 //! The incidents that records lead to.
 
+mod ids;
 mod runs;
 mod storage;
 mod types;

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use super::fixed_hash::hash;
 use super::kinds::Topic;
 use super::record::{self, is_condition, is_failure_of_work, is_serving, subject_of_condition};
 use super::{Action, Cause, Kind, Millis, Record, Run};
@@ -217,7 +218,7 @@ impl Troubles {
 
     /// Whether an app has failed, and has not served since.
     pub(crate) fn has_app_failed(&self, member: &str, app: &str) -> bool {
-        self.subjects.contains(&record::hash(("app", app, member)))
+        self.subjects.contains(&hash(("app", app, member)))
     }
 
     /// The crash loops that had a failure since this time.
@@ -228,21 +229,21 @@ impl Troubles {
 
     /// Whether this holder is the last one of its lock that has failed, or has lost it.
     pub(crate) fn has_holder_failed(&self, lock: &str, token: u64) -> bool {
-        self.failed_holders.get(&record::hash(("lock", lock))) == Some(&token)
+        self.failed_holders.get(&hash(("lock", lock))) == Some(&token)
     }
 }
 
 fn subject(record: &Record) -> u64 {
     match (&record.lock, &record.group, &record.app) {
-        (Some(lock), ..) => record::hash(("lock", lock)),
-        (_, Some(group), _) => record::hash(("group", group)),
-        (.., Some(app)) => record::hash(("app", app, &record.member)),
+        (Some(lock), ..) => hash(("lock", lock)),
+        (_, Some(group), _) => hash(("group", group)),
+        (.., Some(app)) => hash(("app", app, &record.member)),
         _ => subject_of_member(&record.member),
     }
 }
 
 fn subject_of_member(name: &str) -> u64 {
-    record::hash(("member", name))
+    hash(("member", name))
 }
 
 /// Drops the lower half of a full table, so that old entries never keep a new one out.

@@ -3,6 +3,7 @@
 use std::ops::RangeInclusive;
 
 use super::{Entry, Line, Origin, PER_SOURCE, Store};
+use crate::history::fixed_hash::hash;
 use crate::history::line::shifted;
 use crate::history::record::{self, Audience, CLASSES};
 use crate::history::{Coverage, Millis, Record, parse_time};
@@ -119,7 +120,7 @@ impl Store {
 
     fn is_already_counted(&self, record: &Record, time: Millis) -> bool {
         (0..CLASSES).any(|class| {
-            let source = record::hash((record::source(record), class));
+            let source = hash((record::source(record), class));
             let mut entries = self.classes[class].iter();
             self.per_source.get(&source) == Some(&PER_SOURCE)
                 && (entries.find(|entry| entry.source == source)).is_some_and(|of| time <= of.time)
@@ -135,7 +136,7 @@ impl Store {
         room: usize,
     ) -> Page<'_> {
         // A member does not see its own outages.
-        let own = Some(record::hash(name));
+        let own = Some(hash(name));
         self.page(after, room, |entry| match entry.audience {
             Audience::Nobody => false,
             Audience::Absent => coverage.lacks(entry.time, SKEW) || entry.member == own,

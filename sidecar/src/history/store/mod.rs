@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::fixed_hash::hash;
 use super::kinds::Topic;
 use super::line::{Line, folded, shifted, to_line};
 use super::record::{self, Audience, CLASSES, Class};
@@ -156,7 +157,7 @@ impl Store {
             return false;
         };
         let class = self.classify(record, time) as usize;
-        let source = record::hash((record::source(record), class));
+        let source = hash((record::source(record), class));
         self.last_number += 1;
         let (version, is_reported) = (record::version(record), record::is_reported(record));
         self.known.extend(
@@ -176,7 +177,7 @@ impl Store {
             version,
             origin,
             is_reported,
-            member: (record.kind.topic() == Topic::Member).then(|| record::hash(&record.member)),
+            member: (record.kind.topic() == Topic::Member).then(|| hash(&record.member)),
             opens: record.id.filter(|_| record::is_condition(record)),
             source,
             audience: record::audience(record),
@@ -387,7 +388,7 @@ impl Store {
 
     /// The records of a member's states, newest first.
     pub(crate) fn records_of_member(&self, name: &str) -> impl Iterator<Item = Record> {
-        let (all, member) = (self.classes.iter().flatten(), Some(record::hash(name)));
+        let (all, member) = (self.classes.iter().flatten(), Some(hash(name)));
         let mut own: Vec<&Entry> = all.filter(|entry| entry.member == member).collect();
         own.sort_unstable_by_key(|entry| (entry.time, entry.number));
         own.into_iter().rev().filter_map(Entry::record)
