@@ -7,7 +7,11 @@ use std::{fs, io};
 
 use rustix::fs::{Mode, OFlags};
 
+use super::storage::LOCK_FILE;
+
 const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
+
+const OTHERS_WRITE: u32 = 0o002;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Lasts {
@@ -16,9 +20,90 @@ pub(super) enum Lasts {
     Forever,
 }
 
-/// The file with this name: in the data directory, or else next to the socket.
-pub(crate) fn path(name: &str, data_dir: Option<&Path>, socket: &Path) -> PathBuf {
-    data_dir.map_or_else(|| with_suffix(socket, name), |dir| dir.join(name))
+/// Where the files are: in the data directory, or else next to the socket.
+#[derive(Clone, Copy)]
+pub(crate) enum Location<'a> {
+    DataDirectory(&'a Path),
+    NextToSocket(&'a Path),
+}
+
+/// The result of a successful look at a file.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Found {
+    Nothing,
+    Bytes(Vec<u8>),
+    Foreign(Foreign),
+}
+
+/// A file that another user may have planted. It was not read.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("it belongs to user {owner}, in a directory in which other users can create files")]
+pub(super) struct Foreign {
+    owner: u32,
+}
+
+impl Location<'_> {
+    pub(super) fn path(self, name: &str) -> PathBuf {
+        match self {
+            Location::DataDirectory(dir) => dir.join(name),
+            Location::NextToSocket(socket) => with_suffix(socket, name),
+        }
+    }
+
+    /// Reads up to `most` bytes. An error says nothing about the contents, so the caller must not
+    /// move, replace or remove the file because of it.
+    pub(super) fn read(self, name: &str, most: u64) -> io::Result<Found> {
+        let path = self.path(name);
+        self.read_path(&path, most).map_err(|error| {
+            let advice = "the file was left unchanged, so fix this error and start again";
+            io::Error::new(
+                error.kind(),
+                format!("{}: {error}; {advice}", path.display()),
+            )
+        })
+    }
+
+    fn read_path(self, path: &Path, most: u64) -> io::Result<Found> {
+        // The owner comes first, or another user could prevent the start with a file that does not
+        // open.
+        let owner = match fs::symlink_metadata(path) {
+            Ok(metadata) => metadata.uid(),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Found::Nothing),
+            Err(error) => return Err(error),
+        };
+        if !self.trusts(owner)? {
+            return Ok(Found::Foreign(Foreign { owner }));
+        }
+        let flags = OFlags::RDONLY | OFlags::CLOEXEC | OFlags::NOFOLLOW | OFlags::NONBLOCK;
+        let file = fs::File::from(rustix::fs::open(path, flags, Mode::empty())?);
+        // The file may have been replaced meanwhile.
+        let owner = file.metadata()?.uid();
+        if !self.trusts(owner)? {
+            return Ok(Found::Foreign(Foreign { owner }));
+        }
+        let mut bytes = Vec::new();
+        file.take(most).read_to_end(&mut bytes)?;
+        Ok(Found::Bytes(bytes))
+    }
+
+    /// Whether a file with this owner counts as the agent's own.
+    ///
+    /// NFS, SMB and EFS may give the agent's files any owner. The socket and the lock file show
+    /// which, and a user that can replace those controls the agent's clients or its votes anyway.
+    /// So do all users that can write to a private data directory.
+    fn trusts(self, owner: u32) -> io::Result<bool> {
+        if owner == rustix::process::geteuid().as_raw() {
+            return Ok(true);
+        }
+        let own_file = match self {
+            Location::DataDirectory(dir) if fs::metadata(dir)?.mode() & OTHERS_WRITE == 0 => {
+                return Ok(true);
+            }
+            Location::DataDirectory(dir) => dir.join(LOCK_FILE),
+            Location::NextToSocket(socket) => socket.to_owned(),
+        };
+        Ok(fs::symlink_metadata(own_file)?.uid() == owner)
+    }
 }
 
 pub(super) fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
@@ -33,18 +118,6 @@ pub(super) fn remove(path: &Path) -> io::Result<()> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         other => other,
     }
-}
-
-pub(super) fn read(path: &Path, most: u64) -> io::Result<Vec<u8>> {
-    // Other users may be able to create files in the directory of the socket.
-    let flags = OFlags::RDONLY | OFlags::CLOEXEC | OFlags::NOFOLLOW | OFlags::NONBLOCK;
-    let file = fs::File::from(rustix::fs::open(path, flags, Mode::empty())?);
-    if file.metadata()?.uid() != rustix::process::geteuid().as_raw() {
-        return Err(io::Error::other("it belongs to another user"));
-    }
-    let mut bytes = Vec::new();
-    file.take(most).read_to_end(&mut bytes)?;
-    Ok(bytes)
 }
 
 /// Replaces the file atomically with one that only this user can read.

@@ -20,9 +20,10 @@ pub use member::{Member, MemberBuilder, MemberError};
 
 use crate::access::Rules;
 use crate::agent::departure::DepartureFile;
+use crate::agent::state_file::Location;
 use crate::agent::{
-    self, AgentError, AppWait, End, EventLog, EventLoop, Handle, Listeners, Reactor, Signal,
-    Sockets, Store, TagState, TagStore, notify, process, report, required_app, state_file, system,
+    self, AgentError, AppWait, End, EventLog, EventLoop, Handle, Listeners, Reactor, SavedServices,
+    Signal, Sockets, Store, TagState, TagStore, notify, process, report, required_app, system,
 };
 use crate::api::{self, HttpError, HttpListener, SocketError};
 use crate::clock::Clock;
@@ -180,12 +181,13 @@ async fn run_instance(
     let seed = agent::generate_seed().map_err(system("generate random numbers"))?;
     identity.name = settings.name.clone();
     let data_dir = store.as_ref().map(Store::dir);
+    let location = data_dir.map_or(Location::NextToSocket(&socket), Location::DataDirectory);
+    let services = SavedServices::read(location).map_err(system("restore the services"))?;
     // The tags of an embedding program end with it, as its endpoints do.
-    let tag_file = log
-        .as_ref()
-        .map(|_| state_file::path("tags", data_dir, &socket));
+    let tag_location = log.is_some().then_some(location);
     let has_held_name = previous.is_some();
-    let (tag_store, tags) = TagStore::open(tag_file, &settings, previous);
+    let (tag_store, tags) =
+        TagStore::open(tag_location, &settings, previous).map_err(system("restore the tags"))?;
     identity.tags = tags;
     let origin = identity.instance.0;
     let node = Node::with_settings(settings.protocol(), identity, memory, seed, clock.now());
@@ -204,7 +206,6 @@ async fn run_instance(
     if let Some(http) = &http {
         announce_http(http);
     }
-    let state_file = |name: &str| state_file::path(name, data_dir, &socket);
     serving(socket.clone());
 
     let events = EventLog::new(origin, settings.event_buffer);
@@ -213,7 +214,7 @@ async fn run_instance(
     handle.set_executor(&executor);
     handle.start_tags(tag_store).await;
     handle.start_history(&settings, data_dir);
-    handle.start_services(&settings, state_file, log.is_none());
+    handle.start_services(&settings, services, log.is_none());
     handle.set_listeners(Listeners {
         http: http.as_ref().map(HttpListener::addr),
         ..Listeners::default()

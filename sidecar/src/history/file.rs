@@ -159,7 +159,10 @@ fn read(path: &Path, store: &mut Store) -> io::Result<(Option<usize>, usize)> {
     let (mut file, mut line, mut damaged) = (BufReader::new(File::open(path)?), Vec::new(), 0);
     let mut lines = Some(0);
     while (&mut file).take(LINE_BYTES).read_until(b'\n', &mut line)? > 0 {
-        damaged += usize::from(!checked(&line).is_some_and(|record| store.restore(record)));
+        let is_restored = checked(&line).is_some_and(|record| store.restore(record));
+        // A full disk or a crash has cut the last append short. No stored record was harmed.
+        let is_unfinished = !line.ends_with(b"\n") && (line.len() as u64) < LINE_BYTES;
+        damaged += usize::from(!is_restored && !is_unfinished);
         let is_intact = damaged == 0 && line.ends_with(b"\n");
         lines = lines.filter(|_| is_intact).map(|count| count + 1);
         line.clear();

@@ -25,6 +25,7 @@ mod handles;
 mod health;
 mod history;
 mod idle;
+mod io_errors;
 mod join;
 mod keys;
 mod killed;

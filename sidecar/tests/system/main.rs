@@ -4,6 +4,7 @@ mod access;
 #[path = "../cli/check_cases.rs"]
 mod check_cases;
 mod https;
+mod owners;
 #[path = "../cli/seccomp.rs"]
 mod seccomp;
 mod supervisor;

@@ -29,7 +29,8 @@ pub(crate) use calls::Delivery;
 pub(crate) use history::{DismissError, RunOf};
 pub(crate) use latency::Selection;
 pub(crate) use services::{
-    Drain, ServiceFailure, Serving, Write, WriteError, WriteRequest, is_local, local_or_loopback,
+    Drain, SavedServices, ServiceFailure, Serving, Write, WriteError, WriteRequest, is_local,
+    local_or_loopback,
 };
 pub(crate) use shards::{ShardFailure, Worker};
 pub(crate) use tags::{TagState, TagStore};

@@ -156,8 +156,11 @@ pub(crate) fn remove_stale_files(path: &Path) {
     let Ok(entries) = fs::read_dir(folder) else {
         return;
     };
+    // A temporary file gets the key file's owner, from `copy_ownership` or from a network share.
+    let key_owner = fs::metadata(path).ok().map(|meta| meta.uid());
+    let owners = [Some(geteuid().as_raw()), key_owner];
     for entry in entries.flatten() {
-        let is_file = |meta: Metadata| meta.is_file() && meta.uid() == geteuid().as_raw();
+        let is_file = |meta: Metadata| meta.is_file() && owners.contains(&Some(meta.uid()));
         let has_prefix = entry.file_name().to_string_lossy().starts_with(TEMP_PREFIX);
         if has_prefix && entry.metadata().is_ok_and(is_file) {
             // Best effort.

@@ -111,13 +111,16 @@ pub(super) struct Recovery {
 }
 
 /// Why a file cannot be read.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum Unreadable {
     /// The format is newer. Carries its number, and the version that wrote it if known.
+    #[error("its format is {0}")]
     Newer(u64, Option<String>),
     /// The format is obsolete.
+    #[error("its format is {0}")]
     Older(u64),
     /// The file is corrupt.
+    #[error("{0}")]
     Damaged(String),
 }
 

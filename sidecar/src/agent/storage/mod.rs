@@ -22,6 +22,7 @@ use std::io;
 use std::path::PathBuf;
 
 pub(crate) use metrics::StoreMetrics;
+pub(super) use store::LOCK_FILE;
 pub(crate) use store::Store;
 pub(super) use writer::Writer;
 
@@ -121,9 +122,10 @@ pub enum MemoryError {
     },
 }
 
-/// The next step after a failed system call.
+/// The next step after a failed system call. Where the fault may pass, it does not suggest another
+/// directory, in which this member would be without its votes.
 fn advice(error: &io::Error) -> &'static str {
-    let full = "free some disk space, or choose another directory with --data-dir";
+    let full = "free some disk space, and start again";
     let known = [
         (
             io::ErrorKind::PermissionDenied,
@@ -135,10 +137,11 @@ fn advice(error: &io::Error) -> &'static str {
         ),
         (io::ErrorKind::StorageFull, full),
         (io::ErrorKind::QuotaExceeded, full),
+        (
+            io::ErrorKind::FileTooLarge,
+            "raise the limit on the file size (ulimit -f), and start again",
+        ),
     ];
     let found = known.iter().find(|(kind, _)| *kind == error.kind());
-    found.map_or(
-        "fix this error, or choose another directory with --data-dir",
-        |(_, words)| words,
-    )
+    found.map_or("fix this error, and start again", |(_, words)| words)
 }

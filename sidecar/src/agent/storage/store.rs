@@ -24,7 +24,7 @@ const NEW_FILE: &str = "voter.redb.new";
 
 /// Locked while an agent uses the directory. It is never deleted, because two agents could then
 /// lock two different files of the same name.
-const LOCK_FILE: &str = "lock";
+pub(in crate::agent) const LOCK_FILE: &str = "lock";
 
 /// An open data directory.
 #[derive(Debug)]
@@ -75,10 +75,11 @@ impl Store {
         let (contents, recovery) = image::read(bytes).map_err(unreadable)?;
         check_owner(dir, &contents.header, cluster, member)?;
         extend(&file, recovery.length).map_err(system(dir, "extend its database"))?;
-        let opened = FileBackend::lock(file)
-            .map_err(redb::Error::from)
-            .and_then(|file| Database::recover(file, contents.header.format, &recovery));
-        let opened = opened.map_err(Unreadable::damaged).map_err(unreadable)?;
+        // The bytes have verified, so from here on an error is one of the system, and not damage.
+        let file = FileBackend::lock(file).map_err(|error| io_error(error.into()));
+        let file = file.map_err(system(dir, "lock its database"))?;
+        let opened = Database::recover(file, contents.header.format, &recovery).map_err(io_error);
+        let opened = opened.map_err(system(dir, "write to its database"))?;
         let store = Store {
             dir: dir.to_owned(),
             header: Header {
@@ -88,7 +89,8 @@ impl Store {
             database: opened,
             _lock: lock,
         };
-        if store.database.contents().as_ref() != Ok(&contents) {
+        let reread = store.database.contents().map_err(io::Error::other);
+        if reread.map_err(system(dir, "read its database again"))? != contents {
             let what = "two reads returned different contents";
             return Err(unreadable(Unreadable::damaged(what)));
         }
@@ -102,7 +104,8 @@ impl Store {
 
     /// Opens the first default directory, or the second if the first belongs to another agent. If
     /// the directory is not writable, as in a read-only container, logs a warning and returns
-    /// `None`: the agent then runs without storage.
+    /// `None`: the agent then runs without storage. A full or failing disk under an existing
+    /// database is an error instead, or a passing fault would cost this member its votes.
     pub(crate) fn open_default(
         default_dirs: &[PathBuf; 2],
         mut open: impl FnMut(&Path) -> Result<(Store, PersistentState), MemoryError>,
@@ -119,7 +122,7 @@ impl Store {
             opened = open(second);
         }
         match opened {
-            Err(error @ (MemoryError::System { .. } | MemoryError::NotADirectory { .. })) => {
+            Err(error) if allows_running_without_storage(&error) => {
                 let consequence = "this member will forget its votes and its cluster when it exits";
                 tracing::warn!(%error, consequence, "no-data-directory");
                 Ok(None)
@@ -156,6 +159,28 @@ impl Store {
         self.database = Database::open(file, format.unwrap_or(self.header.format))?;
         Ok(())
     }
+}
+
+fn allows_running_without_storage(error: &MemoryError) -> bool {
+    let MemoryError::System { dir, error, .. } = error else {
+        return matches!(error, MemoryError::NotADirectory { .. });
+    };
+    let is_forbidden = matches!(
+        error.kind(),
+        io::ErrorKind::PermissionDenied | io::ErrorKind::ReadOnlyFilesystem
+    );
+    is_forbidden || matches!(dir.join(FILE).try_exists(), Ok(false))
+}
+
+/// The operating system's error inside one of redb, whose kind selects the advice.
+fn io_error(error: redb::Error) -> io::Error {
+    if let redb::Error::Io(error) = error {
+        return error;
+    }
+    if matches!(error, redb::Error::DatabaseAlreadyOpen) {
+        return io::Error::new(io::ErrorKind::ResourceBusy, "another program has locked it");
+    }
+    io::Error::other(error)
 }
 
 /// After a power failure a file may be shorter than its first page says.

@@ -3,6 +3,7 @@ mod power;
 mod system;
 
 use std::fs;
+use std::io::ErrorKind;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -11,6 +12,7 @@ use muster_swim::{
     Config, Identity, Instance, Name, Node, PersistentState, SaveTicket, Tags, Time, VoterKey,
     Write,
 };
+use rustix::fs::{FlockOperation, flock};
 use smol::channel::{Receiver, bounded};
 use tempfile::TempDir;
 
@@ -66,6 +68,40 @@ fn some_store() -> (TempDir, PathBuf, PathBuf) {
 fn refused(dir: &Path) -> String {
     let error = open(dir).map(|_| ()).expect_err("it must be refused");
     error.to_string().replace(&*dir.to_string_lossy(), "DIR")
+}
+
+#[test]
+fn a_passing_fault_in_the_default_directory_does_not_cost_the_votes() {
+    let (folder, used, _) = some_store();
+    let unused = folder.path().join("unused");
+    for (dir, kind, runs_without_storage) in [
+        (&used, ErrorKind::StorageFull, false),
+        (&used, ErrorKind::StaleNetworkFileHandle, false),
+        (&used, ErrorKind::ReadOnlyFilesystem, true),
+        (&used, ErrorKind::PermissionDenied, true),
+        (&unused, ErrorKind::StorageFull, true),
+    ] {
+        let opened = Store::open_default(&[dir.clone(), unused.clone()], |dir| {
+            Err(MemoryError::System {
+                dir: dir.to_owned(),
+                step: "write to its database",
+                error: kind.into(),
+            })
+        });
+        assert_eq!(opened.is_ok(), runs_without_storage, "{kind}");
+    }
+}
+
+#[test]
+fn a_database_that_another_program_has_locked_is_not_called_damaged() {
+    let (_folder, dir, file) = some_store();
+    let other = fs::File::open(file).expect("it exists");
+    flock(&other, FlockOperation::LockExclusive).expect("it is free");
+    assert_eq!(
+        refused(&dir),
+        "the data directory DIR: cannot lock its database: another program has locked it; fix \
+         this error, and start again"
+    );
 }
 
 #[test]

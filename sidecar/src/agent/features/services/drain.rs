@@ -8,7 +8,10 @@ use muster_swim::{Node, Time};
 use smol::lock::{Mutex, MutexGuard};
 
 use super::ServiceFailure;
-use crate::agent::{blocking, state_file};
+use crate::agent::blocking;
+use crate::agent::state_file::{self, Found, Location};
+
+const NAME: &str = "draining";
 
 /// What the file contains if the locks are drained too. Earlier releases only see that it exists.
 const LOCKS: &[u8] = b"locks\n";
@@ -38,19 +41,17 @@ pub(super) struct File {
 }
 
 impl File {
-    pub(super) fn new(path: PathBuf) -> File {
-        File {
-            path,
+    pub(super) fn open(location: Location<'_>) -> io::Result<(File, Drain)> {
+        let drain = match location.read(NAME, LOCKS.len() as u64 + 1)? {
+            Found::Nothing => Drain::Off,
+            Found::Bytes(text) if text == LOCKS => Drain::WithLocks,
+            Found::Bytes(_) | Found::Foreign(_) => Drain::On,
+        };
+        let file = File {
+            path: location.path(NAME),
             turn: Mutex::new(()),
-        }
-    }
-
-    pub(super) fn read(&self) -> Drain {
-        match fs::read(&self.path) {
-            Ok(text) if text == LOCKS => Drain::WithLocks,
-            _ if self.path.exists() => Drain::On,
-            _ => Drain::Off,
-        }
+        };
+        Ok((file, drain))
     }
 
     /// Creates or removes the file. The next change waits until the result is dropped.

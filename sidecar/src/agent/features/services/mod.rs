@@ -42,8 +42,30 @@ use self::reporter::Report;
 use super::apps::{AppSnapshot, attached, fit_note};
 use crate::agent::command::{Attached, CommandError};
 use crate::agent::handle::{Feature, Handle};
+use crate::agent::state_file::Location;
 use crate::service::ServiceSpec;
 use crate::settings::Settings;
+
+/// What an earlier instance has stored. It is read before the agent starts, because an error
+/// prevents that.
+pub(crate) struct SavedServices {
+    drain: Drain,
+    drain_file: drain::File,
+    registry: registry::Saved,
+    recent: recent::Saved,
+}
+
+impl SavedServices {
+    pub(crate) fn read(location: Location<'_>) -> io::Result<SavedServices> {
+        let (drain_file, drain) = drain::File::open(location)?;
+        Ok(SavedServices {
+            drain,
+            drain_file,
+            registry: registry::Saved::read(location)?,
+            recent: recent::Saved::read(location),
+        })
+    }
+}
 
 /// Why a request about a service failed.
 #[derive(Debug, thiserror::Error)]
@@ -159,24 +181,23 @@ impl Handle {
     pub(crate) fn start_services(
         &self,
         settings: &Settings,
-        file: impl Fn(&str) -> PathBuf,
+        saved: SavedServices,
         is_embedded: bool,
     ) {
-        let drain_file = drain::File::new(file("draining"));
-        let drain = drain_file.read();
+        let drain = saved.drain;
         self.change_soon(move |node, now| drain.apply(node, now));
         self.change(|node| node.track_member_changes(settings.consul_http.is_some()));
         *self.feature() = Services {
             members: Members::new(settings),
             is_embedded,
-            drain_file: Some(Arc::new(drain_file)),
+            drain_file: Some(Arc::new(saved.drain_file)),
             configured: Some(Configured::start(self)),
             registry: Some(Registry::start(
                 self,
-                file("registrations"),
+                saved.registry,
                 !settings.consul_write_from.is_empty(),
             )),
-            recent: Recent::start(self, file("checks")),
+            recent: Recent::start(self, saved.recent),
             ..Services::default()
         };
         self.configure_services(settings);

@@ -12,10 +12,12 @@ use smol::channel::{Receiver, Sender, bounded};
 use super::Services;
 use crate::agent::blocking;
 use crate::agent::handle::Handle;
-use crate::agent::state_file::{self, Lasts, boot_id};
+use crate::agent::state_file::{self, Found, Lasts, Location, boot_id};
 use crate::catalog::OwnService;
 use crate::probe::resolver;
 use crate::service::Check;
+
+const NAME: &str = "checks";
 
 const MAX_BYTES: u64 = 4 << 20;
 
@@ -28,6 +30,12 @@ struct Contents {
     addresses: resolver::Known,
 }
 
+/// The file as it was at the start.
+pub(super) struct Saved {
+    path: PathBuf,
+    contents: Contents,
+}
+
 #[derive(Default)]
 pub(super) struct Recent {
     /// Those of the apps that have not attached again.
@@ -36,8 +44,8 @@ pub(super) struct Recent {
 }
 
 impl Recent {
-    pub(super) fn start(handle: &Handle, path: PathBuf) -> Recent {
-        let contents = read(&path).unwrap_or_default();
+    pub(super) fn start(handle: &Handle, saved: Saved) -> Recent {
+        let Saved { path, contents } = saved;
         resolver::restore(contents.addresses.clone());
         let (earlier, (changes, changed)) = (contents.heartbeats.clone(), bounded(1));
         if let Some(task) = handle.spawn(keep(handle.clone(), path, contents, changed)) {
@@ -93,9 +101,26 @@ async fn keep(handle: Handle, path: PathBuf, mut stored: Contents, changed: Rece
     }
 }
 
-fn read(path: &Path) -> Option<Contents> {
-    let (boot, contents): (String, _) =
-        serde_json::from_slice(&state_file::read(path, MAX_BYTES).ok()?).ok()?;
+impl Saved {
+    /// The checks and the resolver replace what is lost here, so an error prevents no start.
+    pub(super) fn read(location: Location<'_>) -> Saved {
+        let contents = match location.read(NAME, MAX_BYTES) {
+            Ok(Found::Bytes(bytes)) => decode(&bytes),
+            Ok(Found::Nothing | Found::Foreign(_)) => None,
+            Err(error) => {
+                tracing::warn!(%error, "services-not-restored");
+                None
+            }
+        };
+        Saved {
+            path: location.path(NAME),
+            contents: contents.unwrap_or_default(),
+        }
+    }
+}
+
+fn decode(bytes: &[u8]) -> Option<Contents> {
+    let (boot, contents): (String, _) = serde_json::from_slice(bytes).ok()?;
     (boot == boot_id().ok()?).then_some(contents)
 }
 

@@ -8,8 +8,10 @@ use muster_swim::Tags;
 use serde::{Deserialize, Serialize};
 
 use super::TagState;
-use crate::agent::state_file::{self, Lasts, boot_id};
+use crate::agent::state_file::{self, Found, Lasts, Location, boot_id};
 use crate::settings::Settings;
+
+const NAME: &str = "tags";
 
 /// Well above two full sets of tags in which every character is escaped.
 const MAX_BYTES: u64 = 64 * 1024;
@@ -31,17 +33,35 @@ pub(super) struct File {
 }
 
 impl File {
-    pub(super) fn new(path: PathBuf, settings: &Settings) -> File {
+    pub(super) fn new(location: Location<'_>, settings: &Settings) -> File {
         File {
-            path,
+            path: location.path(NAME),
             cluster: settings.cluster.to_string(),
             member: settings.name.to_string(),
         }
     }
 
+    /// `None` if there is no file. Invalid contents are logged, and give an empty state.
+    pub(super) fn read(&self, location: Location<'_>) -> io::Result<Option<TagState>> {
+        let state = match location.read(NAME, MAX_BYTES)? {
+            Found::Nothing => return Ok(None),
+            Found::Bytes(bytes) => self.decode(&bytes),
+            Found::Foreign(foreign) => Err(io::Error::other(foreign)),
+        };
+        Ok(Some(state.unwrap_or_else(|error| {
+            tracing::warn!(
+                file = %self.path.display(),
+                %error,
+                consequence = "this member has only the tags of its settings",
+                "tags-not-restored"
+            );
+            TagState::default()
+        })))
+    }
+
     /// The state is empty if it is from an earlier boot, or of another member.
-    pub(super) fn read(&self) -> io::Result<TagState> {
-        let stored: Contents = serde_json::from_slice(&state_file::read(&self.path, MAX_BYTES)?)?;
+    fn decode(&self, bytes: &[u8]) -> io::Result<TagState> {
+        let stored: Contents = serde_json::from_slice(bytes)?;
         let is_own = stored.cluster == self.cluster && stored.member == self.member;
         if !is_own || stored.boot_id != boot_id()? {
             return Ok(TagState::default());

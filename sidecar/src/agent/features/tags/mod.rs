@@ -7,7 +7,6 @@ mod file;
 mod state;
 
 use std::io;
-use std::path::PathBuf;
 use std::time::Duration;
 
 use muster_swim::Tags;
@@ -19,6 +18,7 @@ pub(crate) use self::state::TagState;
 use crate::agent::blocking;
 use crate::agent::command::CommandError;
 use crate::agent::handle::{Feature, Handle};
+use crate::agent::state_file::Location;
 use crate::settings::Settings;
 
 /// How long clients wait for a write.
@@ -46,12 +46,15 @@ impl Feature for TagStore {
 impl TagStore {
     /// Also returns the tags to start with. `previous` is from an earlier instance in this process.
     pub(crate) fn open(
-        path: Option<PathBuf>,
+        location: Option<Location<'_>>,
         settings: &Settings,
         previous: Option<TagState>,
-    ) -> (TagStore, Tags) {
-        let file = path.map(|path| File::new(path, settings));
-        let state = previous.or_else(|| read(file.as_ref()?));
+    ) -> io::Result<(TagStore, Tags)> {
+        let file = location.map(|location| File::new(location, settings));
+        let state = match (&file, location) {
+            (Some(file), Some(location)) if previous.is_none() => file.read(location)?,
+            _ => previous,
+        };
         let store = TagStore {
             configured: settings.tags.clone(),
             file,
@@ -63,24 +66,7 @@ impl TagStore {
         for (key, error) in dropped {
             tracing::warn!(key, %error, "tags-not-restored");
         }
-        (store, tags)
-    }
-}
-
-/// `None` if there is no file.
-fn read(file: &File) -> Option<TagState> {
-    match file.read() {
-        Ok(state) => Some(state),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => None,
-        Err(error) => {
-            tracing::warn!(
-                file = %file.path.display(),
-                %error,
-                consequence = "this member has only the tags of its settings",
-                "tags-not-restored"
-            );
-            Some(TagState::default())
-        }
+        Ok((store, tags))
     }
 }
 

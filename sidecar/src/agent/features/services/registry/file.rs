@@ -1,7 +1,8 @@
 //! The file in which the registrations of Consul's API survive restarts and reboots.
 
+use std::error::Error;
 use std::net::IpAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fs, io};
 
@@ -10,8 +11,10 @@ use serde_json::{Map, Value};
 use smol::lock::Mutex;
 
 use crate::agent::blocking;
-use crate::agent::state_file::{self, Lasts};
+use crate::agent::state_file::{self, Found, Lasts, Location};
 use crate::service::{Check, Origin, ServiceSpec};
+
+const NAME: &str = "registrations";
 
 /// Above the most services with the most checks, in which every character is escaped.
 const MAX_BYTES: u64 = 256 << 20;
@@ -52,27 +55,24 @@ pub(super) struct File {
 }
 
 impl File {
-    /// A file that cannot be read is moved aside, so that no write replaces it.
-    pub(super) fn open(path: PathBuf) -> (File, Contents) {
-        let read = state_file::read(&path, MAX_BYTES).and_then(|bytes| decode(&bytes));
-        let contents = read.unwrap_or_else(|error| {
-            if error.kind() != io::ErrorKind::NotFound {
-                let aside = state_file::with_suffix(&path, "damaged");
-                let path = fs::rename(&path, &aside)
-                    .map_or(&path, |()| &aside)
-                    .display();
-                let advice = "restart the programs that register through Consul's API";
-                tracing::error!(%path, %error, advice, "services-not-restored");
+    pub(super) fn open(location: Location<'_>) -> io::Result<(File, Contents)> {
+        let path = location.path(NAME);
+        let contents = match location.read(NAME, MAX_BYTES)? {
+            Found::Nothing => Contents::default(),
+            Found::Bytes(bytes) => decode(&bytes).unwrap_or_else(|error| {
+                move_aside(&path, "damaged", &error);
+                Contents::default()
+            }),
+            Found::Foreign(foreign) => {
+                move_aside(&path, "foreign", &foreign);
+                Contents::default()
             }
-            Contents::default()
-        });
-        (
-            File {
-                path,
-                stored: Mutex::new(Some(contents.clone())),
-            },
-            contents,
-        )
+        };
+        let file = File {
+            path,
+            stored: Mutex::new(Some(contents.clone())),
+        };
+        Ok((file, contents))
     }
 
     /// Writes what is `current` when its turn comes, so changes that wait together share a sync.
@@ -88,6 +88,14 @@ impl File {
         }
         Ok(())
     }
+}
+
+/// Keeps a file whose contents are not used from being replaced by the next write.
+fn move_aside(path: &Path, suffix: &str, error: &dyn Error) {
+    let aside = state_file::with_suffix(path, suffix);
+    let path = fs::rename(path, &aside).map_or(path, |()| &aside).display();
+    let advice = "restart the programs that register through Consul's API";
+    tracing::error!(%path, %error, advice, "services-not-restored");
 }
 
 fn encode(contents: &Contents) -> serde_json::Result<Vec<u8>> {

@@ -5,7 +5,7 @@ mod entries;
 mod file;
 mod write;
 
-use std::path::PathBuf;
+use std::io;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,10 +15,11 @@ use smol::channel::{Sender, bounded};
 use smol::lock::{Mutex, Semaphore};
 
 use self::entries::Entries;
-use self::file::File;
+use self::file::{Contents, File};
 pub(crate) use self::write::{Write, WriteError};
 use super::{Detached, ServiceFailure, Services};
 use crate::agent::handle::Handle;
+use crate::agent::state_file::Location;
 
 /// The interval of [`Entries::review`].
 const REVIEW: Duration = Duration::from_secs(1);
@@ -35,9 +36,21 @@ pub(super) struct Registry {
     file: File,
 }
 
+/// The file as it was at the start.
+pub(super) struct Saved {
+    file: File,
+    contents: Contents,
+}
+
+impl Saved {
+    pub(super) fn read(location: Location<'_>) -> io::Result<Saved> {
+        File::open(location).map(|(file, contents)| Saved { file, contents })
+    }
+}
+
 impl Registry {
-    pub(super) fn start(handle: &Handle, path: PathBuf, takes_writes: bool) -> Rc<Registry> {
-        let (file, contents) = File::open(path);
+    pub(super) fn start(handle: &Handle, saved: Saved, takes_writes: bool) -> Rc<Registry> {
+        let Saved { file, contents } = saved;
         let is_used = takes_writes || !contents.services.is_empty();
         let registry = Rc::new(Registry {
             entries: Mutex::new(Entries::new(handle, contents)),
