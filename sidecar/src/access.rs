@@ -1,5 +1,8 @@
 //! Access control for the local API, based on the peer credentials of a connection.
 
+mod accounts;
+
+use std::cell::RefCell;
 use std::fmt;
 use std::fs;
 use std::io;
@@ -7,6 +10,8 @@ use std::os::fd::AsFd;
 
 use nix::sys::socket::{getsockopt, sockopt};
 
+pub use self::accounts::UnknownName;
+pub(crate) use self::accounts::{AccountKind, KnownIds, user_name};
 use crate::proc_status::StatusFile;
 
 /// The access rules of the local socket.
@@ -44,27 +49,18 @@ impl Default for Access {
     }
 }
 
-/// A user or group name that is not numeric and is not in `/etc/passwd` or `/etc/group`.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("there is no {kind} {name:?} in {file}; correct the name, or use the numeric id")]
-pub struct UnknownName {
-    kind: &'static str,
-    name: String,
-    file: &'static str,
-}
-
 impl Access {
     /// Checks that all names exist, so that a typo is reported at startup.
     pub(crate) fn check(&self) -> Result<(), UnknownName> {
         self.allow_users
             .iter()
             .chain(&self.read_users)
-            .try_for_each(|user| user_id(user).map(drop))?;
+            .try_for_each(|user| AccountKind::User.id_of(user).map(drop))?;
         self.allow_groups
             .iter()
             .chain(&self.read_groups)
             .chain(&self.group)
-            .try_for_each(|group| group_id(group).map(drop))
+            .try_for_each(|group| AccountKind::Group.id_of(group).map(drop))
     }
 }
 
@@ -90,23 +86,36 @@ impl Class {
 }
 
 /// Who belongs to which class.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Debug)]
 pub(crate) struct Rules {
-    pub(crate) access: Access,
-    pub(crate) app_users: Vec<String>,
-    pub(crate) app_groups: Vec<String>,
+    access: Access,
+    app_users: Vec<String>,
+    app_groups: Vec<String>,
+    /// The ids of the users and the groups that the lists name. No request waits for a lookup.
+    pub(crate) user_ids: RefCell<KnownIds>,
+    pub(crate) group_ids: RefCell<KnownIds>,
 }
 
 impl From<Access> for Rules {
     fn from(access: Access) -> Rules {
-        Rules {
-            access,
-            ..Rules::default()
-        }
+        Rules::new(access, Vec::new(), Vec::new())
     }
 }
 
 impl Rules {
+    /// Resolves the names in the lists. Blocks.
+    pub(crate) fn new(access: Access, app_users: Vec<String>, app_groups: Vec<String>) -> Rules {
+        let users = [&access.read_users, &app_users, &access.allow_users];
+        let groups = [&access.read_groups, &app_groups, &access.allow_groups];
+        Rules {
+            user_ids: KnownIds::new(AccountKind::User, users.into_iter().flatten()).into(),
+            group_ids: KnownIds::new(AccountKind::Group, groups.into_iter().flatten()).into(),
+            access,
+            app_users,
+            app_groups,
+        }
+    }
+
     /// Whether opening the socket is not enough for read access.
     pub(crate) fn restricts_reading(&self) -> bool {
         !(self.access.read_users.is_empty() && self.access.read_groups.is_empty())
@@ -119,16 +128,29 @@ impl Rules {
             Class::Read => {
                 !self.restricts_reading()
                     || self.grants(peer, Class::App)
-                    || peer.is_among(&access.read_users, &access.read_groups)
+                    || self.is_among(peer, &access.read_users, &access.read_groups)
             }
             Class::App => {
-                self.grants(peer, Class::Admin) || peer.is_among(&self.app_users, &self.app_groups)
+                self.grants(peer, Class::Admin)
+                    || self.is_among(peer, &self.app_users, &self.app_groups)
             }
             Class::Admin => {
                 [0, rustix::process::geteuid().as_raw()].contains(&peer.uid)
-                    || peer.is_among(&access.allow_users, &access.allow_groups)
+                    || self.is_among(peer, &access.allow_users, &access.allow_groups)
             }
         }
+    }
+
+    /// Whether the peer is one of these users or in one of these groups.
+    fn is_among(&self, peer: &Peer, users: &[String], groups: &[String]) -> bool {
+        let (user_ids, group_ids) = (self.user_ids.borrow(), self.group_ids.borrow());
+        users
+            .iter()
+            .any(|user| user_ids.get(user) == Some(peer.uid))
+            || groups
+                .iter()
+                .filter_map(|group| group_ids.get(group))
+                .any(|group| peer.gid == group || peer.groups.contains(&group))
     }
 }
 
@@ -171,16 +193,6 @@ impl Peer {
         (status.uid == self.uid && status.gid == self.gid).then_some(status.groups)
     }
 
-    /// Whether the peer is one of these users or in one of these groups. Names are looked up on
-    /// every call, so that a user added since startup is recognized.
-    fn is_among(&self, users: &[String], groups: &[String]) -> bool {
-        users.iter().any(|user| user_id(user) == Ok(self.uid))
-            || groups
-                .iter()
-                .filter_map(|group| group_id(group).ok())
-                .any(|group| self.gid == group || self.groups.contains(&group))
-    }
-
     /// The process name, if the process is still running and visible from here.
     pub(crate) fn command(&self) -> Option<String> {
         let name = fs::read_to_string(format!("/proc/{}/comm", self.pid)).ok()?;
@@ -197,56 +209,6 @@ impl fmt::Display for Peer {
             None => formatter.write_str(", a process in another PID namespace"),
         }
     }
-}
-
-/// Whether the user exists. Any numeric id is accepted.
-pub(crate) fn is_user(user: &str) -> bool {
-    user_id(user).is_ok()
-}
-
-/// Whether the group exists. Any numeric id is accepted.
-pub(crate) fn is_group(group: &str) -> bool {
-    group_id(group).is_ok()
-}
-
-/// Resolves a user name or id.
-fn user_id(user: &str) -> Result<u32, UnknownName> {
-    id_in("user", user, "/etc/passwd")
-}
-
-/// The first name of this id in `/etc/passwd`.
-pub(crate) fn user_name(uid: u32) -> Option<String> {
-    let list = fs::read("/etc/passwd").ok()?;
-    String::from_utf8_lossy(&list).lines().find_map(|line| {
-        let mut fields = line.split(':');
-        let name = fields.next()?;
-        (fields.nth(1)?.parse() == Ok(uid)).then(|| name.to_owned())
-    })
-}
-
-/// Resolves a group name or id.
-pub(crate) fn group_id(group: &str) -> Result<u32, UnknownName> {
-    id_in("group", group, "/etc/group")
-}
-
-fn id_in(kind: &'static str, name: &str, file: &'static str) -> Result<u32, UnknownName> {
-    if let Ok(number) = name.parse() {
-        return Ok(number);
-    }
-    let list = fs::read_to_string(file).unwrap_or_default();
-    id_of(name, &list).ok_or_else(|| UnknownName {
-        kind,
-        name: name.to_owned(),
-        file,
-    })
-}
-
-/// Returns the id in the third field of `name`'s line. `passwd` and `group` share this layout.
-fn id_of(name: &str, list: &str) -> Option<u32> {
-    list.lines().find_map(|line| {
-        let mut fields = line.split(':');
-        (fields.next()? == name).then(|| fields.nth(1)?.parse().ok())?
-    })
 }
 
 #[cfg(test)]

@@ -2,29 +2,18 @@ use std::os::unix::net::UnixStream;
 
 use super::*;
 
-const PASSWD: &str =
-    "root:x:0:0:root:/root:/bin/sh\n# note\nbad\n:x:7:7::/:\nann:x:1001:100::/home/ann:\n";
-
 #[test]
-fn names_are_resolved_from_passwd_and_group() {
-    for (name, expected) in [
-        ("root", Some(0)),
-        ("ann", Some(1001)),
-        ("an", None),
-        ("bad", None),
-        ("# note", None),
-    ] {
-        assert_eq!(id_of(name, PASSWD), expected, "{name}");
-    }
-    assert_eq!(user_id("root"), Ok(0));
-    assert_eq!(group_id("4242"), Ok(4242));
-    let error = group_id("no such group")
-        .expect_err("not there")
-        .to_string();
+fn names_and_ids_are_resolved() {
+    assert_eq!(AccountKind::User.id_of("root"), Ok(0));
+    assert_eq!(AccountKind::Group.id_of("4242"), Ok(4242));
+    assert_eq!(user_name(0).as_deref(), Some("root"));
+    assert!(AccountKind::User.lacks("ro\0ot"));
+    let error = AccountKind::Group
+        .id_of("no such group")
+        .expect_err("not there");
     assert_eq!(
-        error,
-        "there is no group \"no such group\" in /etc/group; correct the name, or use the numeric \
-         id"
+        error.to_string(),
+        "there is no group \"no such group\"; correct the name, or use the numeric id"
     );
 }
 

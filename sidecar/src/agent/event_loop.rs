@@ -330,7 +330,7 @@ impl EventLoop {
             Input::KeysWritten(ticket, done) => self
                 .handle
                 .change(|node| node.handle_keys_kept(ticket, done, now)),
-            Input::Loaded(settings, taken) => self.on_loaded(*settings, taken, now),
+            Input::Loaded(loaded) => self.on_loaded(loaded, now),
             Input::Reload(client) => self.reload(vec![client]),
             Input::KeysChanged(loaded) => self.on_keys_changed(loaded, now),
         }

@@ -14,14 +14,14 @@ use smol::stream::Stream;
 use smol::{LocalExecutor, Timer};
 
 use super::blocking;
-use super::keys::{self, KeyFileError};
+use super::key_manager::Reloaded;
+use super::keys;
 use super::process::Signal;
 use super::report::AcceptErrorLog;
 use super::sockets::{self, Connection, Listener, canonical};
 use super::trigger::JobId;
 use crate::agent::command::{ReloadAnswer, Request};
 use crate::clock::Clock;
-use crate::settings::Settings;
 
 /// The capacity of the input queue. Tasks wait while it is full.
 pub(super) const INPUTS: usize = 64;
@@ -52,8 +52,8 @@ pub(super) enum Input {
     Resolved(String, Vec<SocketAddr>),
     /// Whether the key file was written.
     KeysWritten(KeyTicket, bool),
-    /// Reloaded settings, with the result of reading their key file.
-    Loaded(Box<Settings>, Result<keys::LoadedKeys, KeyFileError>),
+    /// Reloaded settings, with their keys, or the problems with either.
+    Loaded(Result<Reloaded, Vec<String>>),
     /// A client requests a reload.
     Reload(ReloadAnswer),
     /// The key file has changed, and has these keys.

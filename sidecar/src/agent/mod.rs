@@ -70,7 +70,7 @@ pub use sockets::SocketsError;
 pub(crate) use sockets::{own_addresses, own_interfaces};
 pub use storage::MemoryError;
 pub(crate) use storage::StoreMetrics;
-pub(crate) use user_names::UserNames;
+pub(crate) use user_names::{UserNames, refresh_ids};
 
 #[doc(hidden)]
 #[allow(deprecated, reason = "paths of release 0.1")]

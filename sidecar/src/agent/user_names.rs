@@ -1,15 +1,25 @@
-//! The names of local users, which are looked up outside the event loop.
+//! The names and ids of users and groups, which are looked up outside the event loop.
 
 use std::collections::BTreeMap;
+use std::future::pending;
+use std::rc::Rc;
 use std::time::{Duration, Instant};
 
+use smol::Timer;
+use smol::future::or;
 use smol::lock::Mutex;
 
 use super::blocking;
-use crate::access::user_name;
+use crate::access::{Rules, user_name};
 
 /// How long a name is cached. Many cron jobs start together.
 const FRESH: Duration = Duration::from_secs(10);
+
+/// How long a request waits for a directory server, before it is recorded under the user's ID.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// How often the names in the access rules are resolved again.
+const REFRESH: Duration = Duration::from_secs(5);
 
 /// Its lock allows one lookup at a time.
 #[derive(Debug, Default)]
@@ -23,9 +33,29 @@ impl UserNames {
         if let Some((_, name)) = known.get(&uid) {
             return name.clone();
         }
-        let name = blocking::run(move || user_name(uid)).await;
+        let late = async {
+            Timer::after(LOOKUP_TIMEOUT).await;
+            None
+        };
+        let name = or(blocking::run(move || user_name(uid)), late).await;
         let name = name.unwrap_or_else(|| uid.to_string());
         known.insert(uid, (Instant::now(), name.clone()));
         name
+    }
+}
+
+/// Keeps the ids of the rules current, so that a deleted user loses its access. It never returns.
+pub(crate) async fn refresh_ids(rules: Rc<Rules>) {
+    let mut tables = vec![&rules.user_ids, &rules.group_ids];
+    tables.retain(|table| !table.borrow().is_empty());
+    if tables.is_empty() {
+        return pending().await;
+    }
+    loop {
+        Timer::after(REFRESH).await;
+        for table in &tables {
+            let known = table.borrow().clone();
+            table.replace(blocking::run(move || known.refreshed()).await);
+        }
     }
 }

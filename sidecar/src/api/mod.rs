@@ -21,6 +21,10 @@ pub(crate) mod testing;
 mod tests;
 mod ui;
 
+use std::rc::Rc;
+
+use smol::future::or;
+
 pub(crate) use consul::{Consul, ConsulAnswers, ConsulWrites};
 pub use listener::tcp::{HttpError, HttpListener, bind_http};
 pub use listener::unix::{Listener, SocketError, bind};
@@ -35,7 +39,7 @@ pub use crate::{
 };
 
 use crate::access::Rules;
-use crate::agent::Handle;
+use crate::agent::{Handle, refresh_ids};
 
 /// Serves the UNIX socket until the future is dropped, and then removes the socket file.
 pub async fn serve(listener: Listener, handle: Handle, access: Access) {
@@ -63,5 +67,7 @@ pub(crate) async fn serve_with_rules(
     stop: impl Future<Output = ()>,
 ) {
     let shared = state::Shared::new(handle, rules);
-    server::run(listener, http, shared, server::Bounds::default(), stop).await;
+    let refresh = refresh_ids(Rc::clone(&shared.rules));
+    let serve = server::run(listener, http, shared, server::Bounds::default(), stop);
+    or(serve, refresh).await;
 }

@@ -225,11 +225,11 @@ async fn run_instance(
         // Nothing is sent on this channel: closing it is the signal.
         let _ = stopped.recv().await;
     };
-    let rules = Rules {
-        access: settings.access.clone(),
-        app_users: settings.app_users.clone(),
-        app_groups: settings.app_groups.clone(),
-    };
+    let rules = Rules::new(
+        settings.access.clone(),
+        settings.app_users.clone(),
+        settings.app_groups.clone(),
+    );
     let api = executor.spawn(api::serve_with_rules(
         listener,
         http,

@@ -302,8 +302,7 @@ fn bad_files_are_refused_with_line_column_field_and_range() {
         ),
         (
             "read_groups = [\"no such\"]",
-            "1:16: read_groups is \"no such\", but must be a list of group ids or names in \
-             /etc/group",
+            "1:16: read_groups is \"no such\", but must be a list of ids or names of existing groups",
         ),
         (
             "advertise = \"0.0.0.0\"",
@@ -405,15 +404,14 @@ fn all_errors_are_reported_in_line_order() {
 fn unknown_users_and_groups_are_reported_with_other_errors() {
     let text =
         "rings = 9\nallow_users = [\"root\", \"no such\", \"\"]\nsocket_group = \"nor this\"\n";
-    let users = "but must be a list of user ids or names in /etc/passwd";
+    let users = "but must be a list of ids or names of existing users";
     assert_eq!(
         load_file(text).expect_err("four mistakes"),
         refused(&[
             "muster.toml:1:9: rings is 9, but must be 1 to 8",
             &format!("muster.toml:2:24: allow_users is \"no such\", {users}"),
             &format!("muster.toml:2:35: allow_users is \"\", {users}"),
-            "muster.toml:3:16: socket_group is \"nor this\", but must be a group id, or a name in \
-             /etc/group",
+            "muster.toml:3:16: socket_group is \"nor this\", but must be the id or the name of an existing group",
         ])
     );
     let arguments = ["--allow-groups", "root,4242,no such"];
@@ -423,8 +421,7 @@ fn unknown_users_and_groups_are_reported_with_other_errors() {
     assert_eq!(
         problems,
         [
-            "--allow-groups: allow_groups is \"no such\", but must be a list of group ids or \
-             names in /etc/group",
+            "--allow-groups: allow_groups is \"no such\", but must be a list of ids or names of existing groups",
             &format!("MUSTER_ALLOW_USERS: allow_users is \"gone away\", {users}"),
         ]
     );

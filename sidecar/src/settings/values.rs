@@ -10,7 +10,7 @@ use tracing::level_filters::LevelFilter;
 
 use super::{Advertise, DEFAULT_PORT, PATH_BYTES};
 
-use crate::access::{is_group, is_user};
+use crate::access::AccountKind;
 use crate::service::is_dns_label;
 
 /// The maximum length of a host name (RFC 1035, section 2.3.4).
@@ -236,12 +236,12 @@ pub(super) fn mode(text: &str) -> Option<u32> {
 
 /// Accepts an existing user, by name or id.
 pub(super) fn user(text: &str) -> Option<String> {
-    (!text.is_empty() && is_user(text)).then(|| text.to_owned())
+    (!text.is_empty() && !AccountKind::User.lacks(text)).then(|| text.to_owned())
 }
 
 /// Accepts an existing group, by name or id.
 pub(super) fn group(text: &str) -> Option<String> {
-    (!text.is_empty() && is_group(text)).then(|| text.to_owned())
+    (!text.is_empty() && !AccountKind::Group.lacks(text)).then(|| text.to_owned())
 }
 
 pub(super) fn count(text: &str, range: RangeInclusive<usize>) -> Option<usize> {

@@ -4,7 +4,9 @@ use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 
-use muster_tests::{Agent, TestDir, muster_binary, output, signal, stdout, wait_for};
+use muster_tests::{
+    Agent, Running, TestDir, compile, muster_binary, output, signal, stdout, wait_for,
+};
 use rustix::process::Signal;
 
 use crate::seccomp::on_old_kernel;
@@ -165,5 +167,85 @@ fn supplementary_groups_grant_access_on_an_old_kernel() {
             };
             assert_eq!(outcome, expected, "with group {groups}");
         }
+    });
+}
+
+/// A directory service with the user `ann`, whose answer is in the file `$DIRECTORY`: an ID,
+/// `down`, `gone` or `hung`. Each lookup adds the answer that it has found to the file `$LOOKUPS`.
+const DIRECTORY: &str = r#"
+#include <errno.h>
+#include <pwd.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+static int answer_is(const char *wanted, char answer[16]) {
+    FILE *file = fopen(getenv("DIRECTORY"), "re");
+    if (fscanf(file, "%15s", answer) != 1) abort();
+    fclose(file);
+    return !strcmp(answer, wanted);
+}
+
+int getpwnam_r(const char *name, struct passwd *user, char *buffer, size_t size,
+               struct passwd **found) {
+    char answer[16];
+    answer_is("", answer);
+    FILE *log = fopen(getenv("LOOKUPS"), "ae");
+    fprintf(log, "%s\n", answer);
+    fclose(log);
+    *found = NULL;
+    if (!strcmp(answer, "down")) return EIO;
+    while (answer_is("hung", answer)) usleep(1000);
+    if (!strcmp(answer, "gone") || strcmp(name, "ann")) return 0;
+    *user = (struct passwd){.pw_name = "ann", .pw_uid = atoi(answer)};
+    *found = user;
+    return 0;
+}
+"#;
+
+#[test]
+fn a_user_of_a_directory_service_keeps_its_access_in_an_outage_and_loses_it_when_deleted() {
+    let dir = TestDir::new();
+    fs::set_permissions(dir.path(), Permissions::from_mode(0o755)).expect("the test owns it");
+    let (library, lookups) = (dir.path().join("directory.so"), dir.join("lookups"));
+    compile(DIRECTORY, &["-shared", "-fPIC"], &library);
+    let answer = |text: &str| {
+        fs::write(dir.join("next"), text).expect("the folder is writable");
+        fs::rename(dir.join("next"), dir.join("directory")).expect("it is replaced");
+    };
+    let wait_for_lookups = |text: &str, count: usize| {
+        let log = || fs::read_to_string(&lookups).expect("the start has created it");
+        wait_for(text, log, || {
+            (log().matches(text).count() >= count).then_some(())
+        });
+    };
+    answer(&APP.to_string());
+    let agent = Agent::start_custom(&dir, "n1", |command| {
+        command.args([
+            "--bind=127.0.0.1:0",
+            "--socket-mode=0666",
+            "--allow-users=ann",
+        ]);
+        command.env("LD_PRELOAD", &library).env("LOOKUPS", &lookups);
+        command.env("DIRECTORY", dir.join("directory"))
+    });
+    assert_allowed(APP, &agent, "tag set a=1");
+    assert_needs_admin(OTHER_APP, &agent, "tag set a=1");
+
+    answer("down");
+    wait_for_lookups("down", 1);
+    answer("hung");
+    wait_for_lookups("hung", 1);
+    // A reload looks the name up too.
+    let mut reload = Running::start(&mut agent.ask(&["reload"]));
+    wait_for_lookups("hung", 2);
+    assert_allowed(APP, &agent, "tag set a=2");
+
+    answer("gone");
+    assert!(!reload.wait().success());
+    let attempt = || run_as(APP, &agent, "tag set a=3").1;
+    wait_for("the refusal", attempt, || {
+        attempt().contains("allow_users").then_some(())
     });
 }

@@ -5,12 +5,12 @@ use smol::channel::{Receiver, Sender};
 use smol::{LocalExecutor, Task};
 
 use super::super::input::Input;
-use super::super::key_manager::{KeyFileManager, KeyFileOp, WriteKeys};
-use super::super::keys::{self, KeyFileError, LoadedKeys};
+use super::super::key_manager::{KeyFileManager, KeyFileOp, Reloaded, WriteKeys};
+use super::super::keys::{self, LoadedKeys};
 use super::super::paths;
 use super::EventLoop;
 use crate::agent::command::{ReloadAnswer, ReloadError};
-use crate::settings::{Settings, SettingsError};
+use crate::settings::Settings;
 
 /// The state of reloading.
 pub(super) struct Reload {
@@ -61,7 +61,8 @@ fn finish(clients: Vec<ReloadAnswer>, outcome: Result<Vec<&'static str>, Vec<Str
 }
 
 impl EventLoop {
-    /// Reads the settings again. The key file is read on another thread, because its disk may hang.
+    /// Reads the settings and the key file again. Another thread does that, because a disk or the
+    /// lookup of a user may hang.
     pub(super) fn reload(&mut self, clients: Vec<ReloadAnswer>) {
         if self.reload.running.is_some() {
             let queued = self.reload.queued.get_or_insert_default();
@@ -70,33 +71,26 @@ impl EventLoop {
             return tracing::warn!(
                 consequence = "the settings will be reloaded again when the current reload \
                                finishes",
-                advice = "if this persists, check that the disk of the key file is responding",
+                advice = "if this persists, check that the disks of the settings and the key file, and \
+                          the lookup of users, are responding",
                 "reload-under-way"
             );
         }
-        let reloaded = match self.current.reload() {
-            Ok(reloaded) => reloaded,
-            Err(SettingsError(problems)) => {
-                let problems = problems.iter().map(ToString::to_string);
-                return finish(clients, Err(problems.collect()));
-            }
-        };
         self.reload.running = Some(clients);
         // Its thread lives as long as the loop.
-        let _ = self.key_manager.send(KeyFileOp::Load(Box::new(reloaded)));
+        let _ = self
+            .key_manager
+            .send(KeyFileOp::Reload(Box::new(self.current.clone())));
     }
 
-    /// Completes a reload, once the key file has been read.
-    pub(super) fn on_loaded(
-        &mut self,
-        settings: Settings,
-        loaded: Result<LoadedKeys, KeyFileError>,
-        now: Time,
-    ) {
+    /// Completes a reload, once the settings and the key file have been read.
+    pub(super) fn on_loaded(&mut self, loaded: Result<Reloaded, Vec<String>>, now: Time) {
         let clients = self.reload.running.take().unwrap_or_default();
-        let loaded = loaded.map_err(|error| error.to_string());
-        let outcome = loaded.and_then(|loaded| self.apply_settings(settings, loaded, now));
-        finish(clients, outcome.map_err(|problem| vec![problem]));
+        let outcome = loaded.and_then(|Reloaded { settings, keys }| {
+            self.apply_settings(*settings, keys, now)
+                .map_err(|problem| vec![problem])
+        });
+        finish(clients, outcome);
         if let Some(clients) = self.reload.queued.take() {
             self.reload(clients);
         }

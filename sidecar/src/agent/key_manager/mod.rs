@@ -17,7 +17,7 @@ use super::keys::file::{contents, remove_stale_files, replace};
 use super::keys::{KeyFileError, Parsed, parse};
 use crate::agent::input::Input;
 use crate::clock::Clock;
-use crate::settings::Settings;
+use crate::settings::{Settings, SettingsError};
 
 /// How often the key file is checked for changes.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
@@ -29,10 +29,17 @@ const SETTLE: Duration = Duration::from_millis(200);
 pub(crate) enum KeyFileOp {
     /// Write a keyring.
     WriteKeys(WriteKeys),
-    /// Load the key file that these reloaded settings name.
-    Load(Box<Settings>),
-    /// Poll the file until it has changed since this revision, or until the next `Load`.
+    /// Read these settings again, and load the key file that they then name.
+    Reload(Box<Settings>),
+    /// Poll the file until it has changed since this revision, or until the next `Reload`.
     Watch { path: PathBuf, revision: u64 },
+}
+
+/// The result of [`KeyFileOp::Reload`].
+#[derive(Debug)]
+pub(crate) struct Reloaded {
+    pub(in crate::agent) settings: Box<Settings>,
+    pub(in crate::agent) keys: LoadedKeys,
 }
 
 /// A keyring to be written.
@@ -83,6 +90,18 @@ impl KeyFileManager {
         };
         remove_stale_files(path);
         self.accept(path, contents(path)?, clock)
+    }
+
+    /// Reads the settings and their key file again, or returns the problems. Blocks.
+    fn reload(&mut self, current: &Settings, clock: &Clock) -> Result<Reloaded, Vec<String>> {
+        let settings = current.reload().map_err(|SettingsError(problems)| {
+            Vec::from_iter(problems.iter().map(ToString::to_string))
+        })?;
+        let keys = self.load(settings.key_file.as_deref(), clock);
+        Ok(Reloaded {
+            keys: keys.map_err(|error| vec![error.to_string()])?,
+            settings: Box::new(settings),
+        })
     }
 
     /// Loads the file if it has changed since `revision`. Blocks.
@@ -222,10 +241,9 @@ impl KeyFileManager {
                     log_write(&write, done);
                     Input::KeysWritten(write.ticket, is_written)
                 }
-                Ok(KeyFileOp::Load(settings)) => {
+                Ok(KeyFileOp::Reload(current)) => {
                     (watched, next_poll) = (None, Instant::now() + interval);
-                    let loaded = self.load(settings.key_file.as_deref(), clock);
-                    Input::Loaded(settings, loaded)
+                    Input::Loaded(self.reload(&current, clock))
                 }
             };
             if inputs.send_blocking(input).is_err() {

@@ -27,7 +27,7 @@ pub(crate) type Stopping = Rc<Cell<bool>>;
 /// The state that both listeners share.
 pub(crate) struct Shared {
     pub(crate) handle: Handle,
-    pub(crate) rules: Rules,
+    pub(crate) rules: Rc<Rules>,
     pub(crate) sessions: Rc<Sessions>,
     pub(crate) ledger_owners: LedgerOwners,
     pub(crate) receipts: Rc<Receipts>,
@@ -45,7 +45,7 @@ impl Shared {
         Shared {
             started: handle.clock().now(),
             handle,
-            rules: rules.into(),
+            rules: Rc::new(rules.into()),
             sessions: Rc::default(),
             ledger_owners: LedgerOwners::default(),
             receipts: Rc::default(),

@@ -49,15 +49,12 @@ const ADMINISTRATION: [&str; 21] = [
 ];
 
 fn handler(world: &World) -> Handler {
-    let rules = Rules {
-        access: Access {
-            read_users: vec![READER.to_string()],
-            allow_users: vec![ADMIN.to_string()],
-            ..Access::default()
-        },
-        app_users: vec![APP.to_string()],
-        app_groups: vec![OTHER_APP.to_string()],
+    let access = Access {
+        read_users: vec![READER.to_string()],
+        allow_users: vec![ADMIN.to_string()],
+        ..Access::default()
     };
+    let rules = Rules::new(access, vec![APP.to_string()], vec![OTHER_APP.to_string()]);
     Handler {
         shared: Shared::new(world.handle.clone(), rules).into(),
         listener: ListenerName::Socket,

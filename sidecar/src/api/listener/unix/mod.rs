@@ -19,7 +19,7 @@ use rustix::net;
 use rustix::net::{AddressFamily, SocketAddrUnix, SocketFlags, SocketType};
 use smol::Async;
 
-use crate::access::{Access, Peer, UnknownName, group_id};
+use crate::access::{Access, AccountKind, Peer, UnknownName};
 use crate::settings::PATH_BYTES;
 
 /// The length of the listen backlog.
@@ -240,7 +240,7 @@ fn holder(connection: &OwnedFd) -> String {
 /// access to the wrong group.
 fn set_permissions(staged: &Path, path: &Path, access: &Access) -> Result<(), SocketError> {
     if let Some(group) = &access.group {
-        let id = rustix::process::Gid::from_raw(group_id(group)?);
+        let id = rustix::process::Gid::from_raw(AccountKind::Group.id_of(group)?);
         let step =
             "change its group to `socket_group` (the agent's user must belong to that group)";
         rustix::fs::chown(staged, None, Some(id)).map_err(|e| system(path, step, e.into()))?;
