@@ -36,6 +36,36 @@ pub fn release_free_memory() {
     }
 }
 
+/// Makes glibc resolve hosts, users and groups only with its built-in sources, whatever
+/// `/etc/nsswitch.conf` lists. Call it before any thread starts.
+///
+/// A statically linked program must do so, because a module brings the host's C library into the
+/// process, which crashes unless that has the same version. The sources are built in since glibc
+/// 2.34.
+#[doc(hidden)]
+pub fn disable_nss_modules() {
+    #[cfg(target_env = "gnu")]
+    #[allow(unsafe_code, reason = "no crate wraps __nss_configure_lookup")]
+    {
+        use std::ffi::{c_char, c_int};
+
+        unsafe extern "C" {
+            /// Declared in `<nss.h>`.
+            fn __nss_configure_lookup(database: *const c_char, sources: *const c_char) -> c_int;
+        }
+
+        for (database, sources) in [
+            (c"hosts", c"files dns"),
+            (c"passwd", c"files"),
+            (c"group", c"files"),
+        ] {
+            // SAFETY: both strings are terminated, and glibc keeps neither pointer.
+            let status = unsafe { __nss_configure_lookup(database.as_ptr(), sources.as_ptr()) };
+            assert_eq!(status, 0, "it fails only without memory");
+        }
+    }
+}
+
 /// The supplementary groups that the peer had when it connected (`SO_PEERGROUPS`, Linux 4.13).
 /// Unlike `/proc`, this also works for a process in another container.
 pub fn groups(socket: &impl AsFd) -> io::Result<Vec<u32>> {
