@@ -47,10 +47,10 @@ jobs:
       - name: Install the tools
         run: |
           sudo apt-get update
-          sudo apt-get install --yes gcc-aarch64-linux-gnu
+          sudo apt-get install --yes gcc-aarch64-linux-gnu python3-venv
           rustup target add aarch64-unknown-linux-gnu
           cargo install --locked cargo-deb@3.8.0
-      - name: Build the archives and the Debian packages
+      - name: Build the Debian packages, the archives for glibc and the static archives
         run: sidecar/deploy/package
       - name: Build the crates
         run: |

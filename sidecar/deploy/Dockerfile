@@ -2,7 +2,8 @@
 #
 #   docker build -f sidecar/deploy/Dockerfile -t muster .
 #
-# The binary links glibc statically. Since glibc 2.34 it reads /etc/hosts and /etc/resolv.conf without NSS modules.
+# The binary links glibc statically, which must be 2.34 or later. It resolves names from /etc/hosts and DNS, and loads no
+# NSS module, even if it is copied into another image.
 #
 # Docker's legacy builder builds every stage, even an unused one, so each stage must work with the command above.
 

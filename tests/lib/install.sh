@@ -305,15 +305,20 @@ debian_mirror() {
     apt-get indextargets --format '$(CODENAME) $(REPO_URI)' 'Created-By: Packages' | sed -n "s/^$(debian_suite) //p" | head -1
 }
 
-# Creates $MUSTER_DEBIAN, an archive of a fresh Debian installation with systemd. It uses this machine's release and
-# mirror.
+# `need_debian_image NAME SUITE PACKAGES`: creates $TOOLS/NAME.tar, an archive of a fresh Debian installation with these
+# packages, separated by commas. It uses this machine's mirror.
+need_debian_image() {
+    [ ! -s "$TOOLS/$1.tar" ] || return 0
+    need_packages mmdebstrap:mmdebstrap || return
+    installing "a clean Debian image ($2)" || return 0
+    mkdir -p "$TOOLS" && mmdebstrap --quiet --variant=minbase --include="$3" "$2" "$TOOLS/$1-new.tar" "$(debian_mirror)" &&
+        mv "$TOOLS/$1-new.tar" "$TOOLS/$1.tar"
+}
+
+# Creates $MUSTER_DEBIAN, an image of this machine's release with systemd.
 need_debian() {
     export MUSTER_DEBIAN="$TOOLS/debian.tar"
-    [ ! -s "$MUSTER_DEBIAN" ] || return 0
-    need_packages mmdebstrap:mmdebstrap || return
-    installing "a clean Debian image ($(debian_suite))" || return 0
-    mmdebstrap --quiet --variant=minbase --include=systemd-sysv,man-db "$(debian_suite)" "$TOOLS/debian-new.tar" "$(debian_mirror)" &&
-        mv "$TOOLS/debian-new.tar" "$MUSTER_DEBIAN"
+    need_debian_image debian "$(debian_suite)" systemd-sysv,man-db
 }
 
 # `Type=notify-reload` needs systemd 253. If this machine's is older, downloads the packages of Debian's backports into

@@ -14,6 +14,7 @@ readonly RELEASE_STEPS=(
     "arm64:an arm64 agent under QEMU, in a cluster with others"
     "workflows:check the GitHub Actions workflows with actionlint"
     "container:the image, the compose file, and the packages in a clean Debian, on a private Docker daemon"
+    "distributions:each package resolves hosts, users and groups in an older and a newer Debian, with real NSS modules"
     "systemd:the Debian package and wrapped units under this machine's systemd, with reboots"
     "bench:run each benchmark once, and the experiments of the papers"
     "peers:short runs of the comparison with other programs and of the failover benchmark"
@@ -25,13 +26,10 @@ readonly RELEASE_STEPS=(
     "mutations:break each rule of the protocol, and check that a test fails"
 )
 
-# Builds libmuster and a static binary as they are in the wheel. Both share their dependencies, and have no debug assertions.
+# Builds libmuster and the command as they are in the wheel. Both share their dependencies, and have no debug assertions.
 build_shipped() {
-    MUSTER_STATIC=$(realpath -m "$TARGET/ffi/muster")
-    export MUSTER_STATIC
     cargo build --profile ffi --package muster-ffi --features muster-cluster/default --locked --quiet &&
-        cargo rustc --profile ffi --package muster-cluster --bin muster --locked --quiet -- \
-            -C target-feature=+crt-static
+        cargo build --profile ffi --package muster-cluster --bin muster --locked --quiet
 }
 
 # The fuzz targets are only checked: an instrumented build takes seven minutes, and is left to tests/fuzz/run. `--config`
@@ -52,7 +50,7 @@ step_determinism() {
     for scenario in partition lossy slow-members rolling-restart; do
         echo "muster simulate $scenario ${run[*]}: comparing builds with and without debug assertions"
         "$MUSTER_BIN" simulate "$scenario" "${run[@]}" >"$output" || return
-        "$MUSTER_STATIC" simulate "$scenario" "${run[@]}" | cmp "$output" - || return
+        "$TARGET/ffi/muster" simulate "$scenario" "${run[@]}" | cmp "$output" - || return
     done
 }
 
@@ -76,14 +74,19 @@ wheel_compiles_once() {
     diff <(crates_of --package muster-cluster) <(crates_of --package muster-ffi --features "$features")
 }
 
+# Prints the manual's command for the portable wheel, changed to write it to the given directory.
+portable_wheel_lines() {
+    # It has another linker, so Cargo can reuse nothing for it.
+    echo "export CARGO_PROFILE_FFI_OPT_LEVEL=0" &&
+        install_lines Python 2 | sed -n "s|pip wheel|& --quiet --wheel-dir $1|p"
+}
+
 step_wheel() {
     local wheels
     wheels=$(realpath -m "$TARGET/wheels")
     wheel_compiles_once && build_shipped && build_go_examples || return
     rm -rf "$wheels" && install_lines Python | sed "s|^pip install|pip wheel --quiet --no-deps --wheel-dir $wheels|" >"$wheels.sh" &&
-        # The portable wheel has another linker, so Cargo can reuse nothing for it.
-        echo "export CARGO_PROFILE_FFI_OPT_LEVEL=0" >>"$wheels.sh" &&
-        install_lines Python 2 | sed -n "s|pip wheel|& --quiet --wheel-dir $wheels/anywhere|p" >>"$wheels.sh" &&
+        portable_wheel_lines "$wheels/anywhere" >>"$wheels.sh" &&
         MUSTER_ROOT=$PWD URL=file://$(make_repository) CARGO_TARGET_DIR=$(realpath "$TARGET") PATH="$MUSTER_PYTHON:$PATH" \
             GIT_CONFIG_COUNT=1 GIT_CONFIG_KEY_0=core.hooksPath GIT_CONFIG_VALUE_0=$PWD/tests/lib/hooks \
             bash -e "$wheels.sh" &&
@@ -164,16 +167,38 @@ step_container() {
     make_packages && run_tests 'binary(container)' --success-output final
 }
 
-# Builds the packages twice, so that a test can check that they are reproducible. The image gets their binary, because
-# only a fully optimized one shows whether it has the promised size.
+# Builds the packages twice, so that a test can check that they are reproducible. The image gets the static binary,
+# because only a fully optimized one shows whether it has the promised size.
 make_packages() {
-    MUSTER_STATIC=$(realpath -m "$TARGET/$(rustc --print host-tuple)/release/muster")
+    MUSTER_STATIC=$(realpath -m "$TARGET/static/$(rustc --print host-tuple)/release/muster")
     MUSTER_PACKAGES=$(realpath -m "$TARGET/dist") MUSTER_PACKAGES_AGAIN=$(realpath -m "$TARGET/dist-again")
     export MUSTER_STATIC MUSTER_PACKAGES MUSTER_PACKAGES_AGAIN
     local folder
     for folder in "$MUSTER_PACKAGES" "$MUSTER_PACKAGES_AGAIN"; do
         sidecar/deploy/package --output "$folder" || return
     done
+}
+
+# Their glibc is older and newer than that of Debian 12 and Ubuntu 24.04, on which the packages are built.
+readonly DISTRIBUTIONS=(bullseye trixie)
+
+needs_distributions() {
+    local suite
+    need_root && need_deb && need_packages ip:iproute2 readelf:binutils && need_python pytest "${PYTEST[@]}" || return
+    for suite in "${DISTRIBUTIONS[@]}"; do
+        need_debian_image "debian-$suite" "$suite" systemd,libnss-myhostname,libnss-mdns,libnss-resolve,libnss-systemd,python3-pip ||
+            return
+    done
+}
+
+step_distributions() {
+    local suite packages images=()
+    packages=$(realpath -m "$TARGET/dist-distributions")
+    for suite in "${DISTRIBUTIONS[@]}"; do images+=("$(realpath "$TOOLS/debian-$suite.tar")"); done
+    rm -rf "$packages" && sidecar/deploy/package --output "$packages" && portable_wheel_lines "$packages" >"$packages.sh" &&
+        CARGO_TARGET_DIR=$(realpath "$TARGET") PATH="$MUSTER_PYTHON:$PATH" bash -e "$packages.sh" &&
+        MUSTER_PACKAGES=$packages MUSTER_IMAGES=$(IFS=: && echo "${images[*]}") \
+            run_pytest tests/system/distributions --numprocesses 0
 }
 
 needs_systemd() {

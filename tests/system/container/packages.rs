@@ -120,7 +120,7 @@ impl Host {
 fn each_package_is_installed_as_the_manual_says() {
     let host = Host::start();
     the_debian_package_is_installed_upgraded_removed_and_purged(&host);
-    the_archive_is_unpacked_and_runs(&host);
+    the_archives_are_unpacked_and_run(&host);
 }
 
 fn the_debian_package_is_installed_upgraded_removed_and_purged(host: &Host) {
@@ -151,10 +151,12 @@ fn the_debian_package_is_installed_upgraded_removed_and_purged(host: &Host) {
     host.run("! test -e /etc/muster && ! test -e /var/lib/muster");
 }
 
-fn the_archive_is_unpacked_and_runs(host: &Host) {
-    host.run(&commands_of("Any Linux"));
-    host.run("cd /usr/local && sha256sum --check --quiet share/doc/muster/SHA256SUMS");
-    host.run("muster --version && man --where muster-lock");
+fn the_archives_are_unpacked_and_run(host: &Host) {
+    for heading in ["Any Linux", "Other distributions with glibc"] {
+        host.run(&commands_of(heading));
+        host.run("cd /usr/local && sha256sum --check --quiet share/doc/muster/SHA256SUMS");
+        host.run("muster --version && man --where muster-lock");
+    }
     host.run(&commands_of("Any Linux, as a service"));
     host.until("muster status --quiet");
 }
