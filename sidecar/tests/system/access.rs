@@ -195,7 +195,7 @@ int getpwnam_r(const char *name, struct passwd *user, char *buffer, size_t size,
     fprintf(log, "%s\n", answer);
     fclose(log);
     *found = NULL;
-    if (!strcmp(answer, "down")) return EIO;
+    if (!strcmp(answer, "down")) return errno = EIO;
     while (answer_is("hung", answer)) usleep(1000);
     if (!strcmp(answer, "gone") || strcmp(name, "ann")) return 0;
     *user = (struct passwd){.pw_name = "ann", .pw_uid = atoi(answer)};
