@@ -1,7 +1,6 @@
 """Operations that change the settings, the key or the release of the agents."""
 
 import signal
-import time
 
 from testbed.agent import new_key
 from testbed.report import Failure, log
