@@ -71,7 +71,19 @@ impl Run {
         self.run(ms(200));
     }
 
+    /// Stopping and joining take longer than the tolerance of short leases.
+    fn allow_restart_of(&mut self, at: usize) {
+        if self.tolerance() < secs(1) {
+            self.allow_loss_of(at);
+            if self.able().len() < 3 {
+                self.allow_standstill();
+            }
+        }
+    }
+
     fn restart(&mut self, at: usize) {
+        // A higher tolerance applies only once the agent is back.
+        self.allow_restart_of(at);
         self.hosts[at].settings = self.fleet.settings.clone();
         self.restart_agent(at);
         self.run(secs(1));
@@ -82,13 +94,7 @@ impl Run {
             "restart {at}, coordinator {:?}",
             self.leader()
         ));
-        // Stopping and joining take longer than the tolerance of short leases.
-        if self.tolerance() < secs(1) {
-            self.allow_loss_of(at);
-            if self.able().len() < 3 {
-                self.allow_standstill();
-            }
-        }
+        self.allow_restart_of(at);
         // Nobody takes over the lock table, so a free lock waits for all earlier leases.
         if self.able() == [at] && self.holders().is_empty() {
             self.leadership.blocked_until = self.cluster.now() + self.longest_lease();
