@@ -176,8 +176,11 @@ pub enum RecoverError {
         "{0:?} is listed as a survivor but does not answer: start it, or omit it from the list"
     )]
     NoSuchSurvivor(String),
-    /// A member that responds is not listed as a survivor.
-    #[error("{0:?} responds but is not listed as a survivor: list every member that responds")]
+    /// A member that responds is not listed as a survivor, or cannot be one because its release
+    /// is refused.
+    #[error(
+        "{0:?} responds but is not listed as a survivor: list every member that responds, and stop or upgrade those whose release `muster problems` reports as too old"
+    )]
     Unnamed(String),
     /// Another member has a later view.
     #[error(

@@ -128,6 +128,10 @@ impl Node {
         now: Time,
     ) -> Result<(), RecoverError> {
         self.enter(now);
+        // Peers of another release may have a quorum without this member, and its locks with it.
+        if let Some(peer) = self.unsupported_peers(now).first() {
+            return Err(RecoverError::Unnamed(peer.host.to_string()));
+        }
         let result = self.with_replica(|replica, cx| replica.recover(survivors, wait, cx));
         self.run();
         result

@@ -1,9 +1,10 @@
 //! Clusters of release 0.6 that are at the version of 0.5: a new one for a moment, and one after
 //! `muster downgrade`.
 
+use std::process::Command;
 use std::time::Duration;
 
-use muster_tests::{Cluster, Options, Release};
+use muster_tests::{Cluster, Options, Release, attempt};
 
 use crate::mixed::{TIMEOUT, five, replace, wait_version};
 
@@ -30,7 +31,17 @@ pub(crate) fn form_together(old: &Release) {
 fn held_at_7(old: &Release) -> Cluster {
     let cluster = five(old);
     wait_version(&cluster, 8);
-    cluster.host(1).muster(&["downgrade"]).expect("it fits");
+    let host = cluster.host(1);
+    let refusal = host.muster(&["downgrade"]).expect_err("it runs 0.6");
+    assert!(refusal.contains("on a member of 0.7"), "{refusal}");
+    let mut downgrade = Command::new(&old.program);
+    attempt(
+        downgrade
+            .arg("downgrade")
+            .arg("--socket")
+            .arg(host.socket()),
+    )
+    .expect("it fits");
     cluster
 }
 
@@ -54,6 +65,10 @@ pub(crate) fn wait_for_the_rise(old: &Release) {
         let status = cluster.host(5).muster(&["status", "--quiet"]);
         status.map_or(Ok(()), |_| Err("it is ready".to_owned()))
     });
+    let survivor = cluster.host(5).name().to_owned();
+    let recover = ["recover", "--yes", "--survivors", &survivor];
+    let refusal = cluster.host(5).muster(&recover).expect_err("they answer");
+    assert!(refusal.contains("stop or upgrade"), "{refusal}");
     let cancel = ["downgrade", "--cancel"];
     cluster.host(1).muster(&cancel).expect("four voters work");
     cluster.wait_all_agree();

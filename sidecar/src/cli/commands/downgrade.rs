@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use clap::Args;
 use muster_client::{AsyncClient, operations};
+use muster_swim::limits;
 
 use crate::cli::Failure;
 use crate::cli::output::print_line;
@@ -19,6 +20,11 @@ The version stays low until you run `muster downgrade --cancel`, even after anot
 Examples:
   muster downgrade
   muster downgrade --cancel";
+
+/// Such an agent would prepare for 0.5, which deletes the ledgers of locks and cuts off 0.7.
+const EARLIER_AGENT: &str = "this agent runs an earlier release than this command: to prepare for \
+    release 0.6, run `muster downgrade` on a member of 0.7. To go back further, use the `muster` \
+    of the agent's own release";
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -42,20 +48,21 @@ pub(crate) async fn run(client: &AsyncClient, args: &DowngradeArgs) -> Result<()
             "The cluster version is not held. It rises once all members allow that.",
         );
     }
+    if client.status().await?.protocol < limits::PROTOCOL {
+        return Err(Failure::Message(EARLIER_AGENT.to_owned()));
+    }
     let downgrade = client.ask(&operations::downgrade(args.timeout)).await?;
     let version = downgrade.cluster_version;
-    // The agent may run an earlier release than this command.
-    let release = if version < 8 { "0.5" } else { "0.6" };
     print_line(format!(
         "The cluster version is held at {version} until `muster downgrade --cancel`.\n\
-         You can now install release {release}, on one host at a time."
+         You can now install release 0.6, on one host at a time."
     ))?;
     if downgrade.absent.is_empty() {
         return Ok(());
     }
     print_line(format!(
         "These members are absent: {}.\n\
-         Release {release} may refuse their data directories until they have rejoined once with \
+         Release 0.6 may refuse their data directories until they have rejoined once with \
          the later one.",
         printable(&downgrade.absent.join(", "))
     ))

@@ -5,7 +5,7 @@ use super::peers::peer;
 use super::{name, secs};
 use crate::members::{Instance, Record, Tags};
 use crate::wire::{CallPart, Frame, Message, PartKind, Refusal, Route, Update};
-use crate::{Config, PersistentState, SeedError, UnsupportedPeer, VoterKey};
+use crate::{Config, PersistentState, RecoverError, SeedError, UnsupportedPeer, VoterKey};
 
 #[test]
 fn a_request_without_a_greeting_is_refused_and_its_sender_is_named_until_it_is_upgraded() {
@@ -31,6 +31,9 @@ fn a_request_without_a_greeting_is_refused_and_its_sender_is_named_until_it_is_u
             cluster_must_rise: false,
         }]
     );
+    let recovery = node.call(|node, now| node.recover(&[], now));
+    let refusal = RecoverError::Unnamed(old.addr.ip().to_string());
+    assert_eq!(recovery, Err(refusal), "its cluster may have a quorum");
 
     let stream = node.accept_from(old.addr);
     node.read(stream, &pull);
