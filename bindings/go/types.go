@@ -1078,8 +1078,8 @@ type Status struct {
 	// The values of `outage_tolerance`, `termination_grace` and `lease` that are in effect, in
 	// milliseconds. Each is the highest among the members.
 	TimingMs map[string]uint64 `json:"timing_ms,omitempty"`
-	// Why a shorter outage may have a lasting effect: settings that undercut the tolerance, and
-	// voters of an earlier release that limit it. The texts are for humans.
+	// Why a shorter outage may have a lasting effect: settings that undercut the tolerance. The
+	// texts are for humans.
 	ToleranceWarnings []string `json:"tolerance_warnings,omitempty"`
 	// Milliseconds since the agent started serving requests.
 	UptimeMs uint64 `json:"uptime_ms"`

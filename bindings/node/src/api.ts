@@ -1761,8 +1761,8 @@ export interface Status {
    */
   timing_ms?: Record<string, number>;
   /**
-   * Why a shorter outage may have a lasting effect: settings that undercut the tolerance, and
-   * voters of an earlier release that limit it. The texts are for humans.
+   * Why a shorter outage may have a lasting effect: settings that undercut the tolerance. The texts
+   * are for humans.
    */
   tolerance_warnings?: Array<string>;
 }

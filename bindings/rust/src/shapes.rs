@@ -383,8 +383,8 @@ pub struct StatusReport<S = Counters> {
     /// none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub keys_kept_for: Vec<String>,
-    /// Why a shorter outage may have a lasting effect: settings that undercut the tolerance, and
-    /// voters of an earlier release that limit it. The texts are for humans.
+    /// Why a shorter outage may have a lasting effect: settings that undercut the tolerance. The
+    /// texts are for humans.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tolerance_warnings: Vec<String>,
     /// The names of the dead members that an operator has removed with `muster remove`, sorted.

@@ -1011,7 +1011,6 @@ paths:
     get:
       operationId: lock_waiters
       summary: List the first 64 waiters of a lock.
-      description: It fails with `no-coordinator` while the coordinator runs release 0.2.
       responses:
         200:
           description: The waiters, in the order in which they would get the lock.

@@ -80,8 +80,8 @@ impl LockLeases {
         now < self.in_use_until
     }
 
-    /// Records that all lock leases expire within `lock_expiry`. An earlier release sends no value,
-    /// which counts as the maximum without the addition for distance, unless that was lowered.
+    /// Records that all lock leases expire within `lock_expiry`. A missing value
+    /// counts as the maximum without the addition for distance, unless that was lowered.
     ///
     /// A holder allows for the drift of clocks during its lease. The margin here covers the time
     /// before that, from the coordinator's request until it granted the lock.

@@ -1,7 +1,7 @@
 //! Checks that a member belongs to this cluster's history, before it is admitted or may vote.
 //!
-//! A member of a release before 0.5 passes on the records of another cluster. Their members never
-//! answer here, because the entrance drops their datagrams (design: Other clusters).
+//! The table may have records of another cluster. Their members never answer here, because the
+//! entrance drops their datagrams (design: Other clusters).
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -252,8 +252,7 @@ pub enum LockError {
     Unsure(Name),
     /// The cluster has too many locks.
     #[error(
-        "{max} locks are already held or awaited in the cluster, or 1024 while a voter runs a \
-         release before 0.5: release some first",
+        "{max} locks are already held or awaited in the cluster: release some first",
         max = limits::LOCKS
     )]
     TooManyLocks,

@@ -93,7 +93,7 @@ impl Node {
     }
 
     /// Like [`release_shards`](Node::release_shards), for shards whose work has failed. A shard
-    /// that keeps failing goes to another worker, unless the coordinator's release is before 0.4.
+    /// that keeps failing goes to another worker.
     pub fn fail_shards(
         &mut self,
         worker: WorkerId,

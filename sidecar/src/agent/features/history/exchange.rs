@@ -1,7 +1,7 @@
 //! Exchanges records and conditions with the voters.
 //!
 //! A request is a [`Request`] in JSON. A response is a line with a [`Header`] in JSON, and then the
-//! lines of the records. Release 0.4 ignores the fields that have a default, and sends records.
+//! lines of the records.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant, SystemTime};
