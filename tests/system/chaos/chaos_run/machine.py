@@ -93,14 +93,12 @@ class Machine:
         flags += [f"--key-file={self.key_file}", f"--data-dir={self.disk}/muster", *self.deployment.flags]
         self.seeds = list(self.deployment.seeds) if has_seeds else []
         flags += [f"--join={seed}" for seed in self.seeds]
-        if self.binary == self.deployment.binary:
-            flags += [f"--consul-http=127.0.0.1:{CONSUL_PORT}", "--consul-write-from=127.0.0.0/8"]
+        flags += [f"--consul-http=127.0.0.1:{CONSUL_PORT}", "--consul-write-from=127.0.0.0/8"]
         self.agent = Agent(self.name, self.host.folder, *flags, host=self.host, binary=self.binary)
         self.agent.niceness = AGENT_NICENESS
         self.agent.start()
         self.first_instance, self.first_lease = self.status().get("instance", 0), self.settings.timing.lease
-        if self.binary == self.deployment.binary:
-            self.record("tags", tags=self.agent.api.get(f"/v1/members/{quote(self.settings.name)}")["tags"])
+        self.record("tags", tags=self.agent.api.get(f"/v1/members/{quote(self.settings.name)}")["tags"])
 
     def agent_process(self) -> Process | None:
         """None until an agent has been spawned."""

@@ -29,8 +29,8 @@ def leak_connections(scene: Scene, victims: Victims) -> None:
         neighbour.wait()
 
 
-def one_of_this_release(scene: Scene) -> Victims:
-    return [one for one in everyone(scene) if one.binary == one.deployment.binary and one.programs][:1]
+def one_with_programs(scene: Scene) -> Victims:
+    return [one for one in everyone(scene) if one.programs][:1]
 
 
-STEPS = {"leak-connections": Step(leak_connections, one_of_this_release)}
+STEPS = {"leak-connections": Step(leak_connections, one_with_programs)}

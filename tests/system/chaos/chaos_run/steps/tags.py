@@ -22,8 +22,8 @@ def change_tags(scene: Scene, victims: Victims) -> None:
         scene.restart(victim, number)
 
 
-def two_of_this_release(scene: Scene) -> Victims:
-    return [machine for machine in everyone(scene) if machine.binary == machine.deployment.binary][:2]
+def two_hosts(scene: Scene) -> Victims:
+    return everyone(scene)[:2]
 
 
-STEPS = {"change-tags": Step(change_tags, two_of_this_release)}
+STEPS = {"change-tags": Step(change_tags, two_hosts)}
