@@ -2,7 +2,9 @@
 
 import contextlib
 import itertools
+import threading
 from collections.abc import Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager
 
 from .network import Host
@@ -31,6 +33,26 @@ def packet_loss(hosts: Sequence[Host], percent: int) -> AbstractContextManager[N
     """Affects the packets from these hosts, and those to them."""
     some = f"numgen random mod 100 < {percent}" if percent < 100 else ""
     return dropping(f"iifname {ports(hosts)} {some}", f"oifname {ports(hosts)} {some}")
+
+
+@contextlib.contextmanager
+def flapping(host: Host, down: float, up: float) -> Iterator[None]:
+    """Its link is down and up in turn, for these seconds."""
+    has_ended = threading.Event()
+
+    def flap() -> None:
+        while not has_ended.is_set():
+            with packet_loss([host], 100):
+                has_ended.wait(down)
+            has_ended.wait(up)
+
+    with ThreadPoolExecutor(1) as pool:
+        running = pool.submit(flap)
+        try:
+            yield
+        finally:
+            has_ended.set()
+            running.result()
 
 
 @contextlib.contextmanager

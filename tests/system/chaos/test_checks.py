@@ -11,6 +11,7 @@ from chaos_run.checks.progress import missing_progress
 from chaos_run.history import Entry
 
 HOSTS = ["h1", "h2", "h3"]
+ENDPOINTS = {"h1": 81, "h2": 82, "h3": 83}
 
 
 def entry(op, t, host="h1", **fields):
@@ -42,6 +43,11 @@ def fault(kind, seconds, *hosts, began=10, **details):
 
 def slow(round_trip, *hosts, lease=2.4):
     return fault("slow", 10, *hosts, round_trip=round_trip, lease=lease)
+
+
+def half_broken(outcome: str, **details: object) -> Entry:
+    """h2 has the fault from 10 s to 50 s. The window is 10 s."""
+    return fault("loss", 40, "h2", **{"outcome": outcome, "endpoints": ENDPOINTS} | details)
 
 
 def move(seconds, holder="h2"):
@@ -168,6 +174,7 @@ CRASHED = [fault("crash", 1, "h2", has_failed=True)]
 SLOW_DISKS = entry("conditions", 0, sync=0.1, round_trip=0, stall=0)
 WAITED = holds("h4", 0, 9, resource="go lock")
 SERVING = [daemon("started", 1), listed(9, 80)]
+WENT_OFF = [fault("power-off", 9, "h2", endpoints=ENDPOINTS), entry("went-off", 11, "h2")]
 END = entry("steady", 100)
 
 # For each rule: what both histories begin with, the correct end, and the wrong end.
@@ -204,11 +211,16 @@ CASES = {
         ),
         *(
             (
-                [fault("loss", 5, "h1", percent=30)],
+                [fault("loss", 5, "h1", percent=30, is_mixed=True)],
                 [account(incident("degraded", 11, 21, "h2", accusers=["h1"]))],
                 [account(incident(kind, 11, 21, "h2", accusers=accusers))],
             )
             for kind, accusers in [("degraded", ["h1", "h3"]), ("degraded", []), ("dead", ["h1"])]
+        ),
+        (
+            [account(incident("degraded", 11, 21, "h2", accusers=["h1"]))],
+            [fault("loss", 5, "h2", percent=30)],
+            [fault("loss", 5, "h1", percent=30)],
         ),
         ([*DIED, account(death(summary="(host cut off)"))], [settings("h2", 2, t=9.5)], [settings("h2", 2, t=8)]),
         ([*DIED, settings("h1", 2), account(death()), problems(15)], [entry("retired", 14, "h2")], []),
@@ -260,6 +272,33 @@ CASES = {
         ([fault("stop", 0.2, "h1", began=3)], [account(incident("shards-unowned", 6, 10))], [account(incident("shards-unowned", 6, 30))]),
         ([fault("leave", 1, "h2")], [account()], [account(incident("outage", 10, 11, "h2"))]),
     ],
+    "out of service": [
+        ([half_broken("unlisted")], [listed(24, 81, 82, 83)], [listed(26, 81, 82, 83)]),
+        ([listed(26, 81, 82, 83)], [half_broken("settles")], [half_broken("idle")]),
+        ([], [half_broken("idle", endpoints={"h2": 82}), listed(26, 82)], [half_broken("idle"), listed(26, 81, 82, 83)]),
+        ([half_broken("idle"), listed(26, 81, 82, 83)], [fault("kill", 1, "h3", began=25)], [fault("kill", 1, "h3", began=27)]),
+        ([half_broken("idle")], holds("h2", 1, 34), holds("h2", 1, 36)),
+        (holds("h2", 1, 36), [half_broken("unlisted")], [half_broken("idle")]),
+        (holds("h2", 1, 36, resource="leader lock"), [half_broken("idle", candidates=["h2"])], [half_broken("idle")]),
+        (WENT_OFF, [listed(14.5, 81, 82, 83)], [listed(15.5, 81, 82, 83)]),
+    ],
+    "problems name the faulty host": [
+        ([half_broken("unlisted")], [problems(30, **{"members-degraded": ["h2"]})], [wrong])
+        for wrong in (problems(30), problems(30, **{"members-degraded": ["h2"], "members-unreachable": ["h3"]}))
+    ],
+    "lists settle": [
+        ([half_broken("settles"), listed(26, 81, 82, 83), listed(27, 81, 83)], [listed(51, 81, 82, 83)], [listed(49, 81, 82, 83)]),
+    ],
+    "healthy hosts stay listed": [
+        ([half_broken("idle")], [listed(12, 81, 83)], [listed(12, 81, 82)]),
+        ([half_broken("idle")], [listed(55, 81, 83)], [listed(55, 81, 82)]),
+        ([listed(12, 81, 83)], [half_broken("settles")], [half_broken("stays")]),
+    ],
+    "work goes on": [
+        ([half_broken("unlisted")], vacant(12, 20), vacant(12, 22)),
+        (vacant(12, 22), [half_broken("unlisted", candidates=["h2"])], [half_broken("unlisted")]),
+    ],
+    "hosts return": [([half_broken("idle")], [listed(109, 81, 83)], [listed(111, 81, 83)])],
     "live lists are current": [
         (LAGGING, [entry("live", 9, wrong=["h3"])], [entry("live", 9, wrong=["h2"])]),
     ],
@@ -356,6 +395,8 @@ CASES = {
         ([fault("pause-agent", 7, "h2")], [view(11, 2, gone=["h2/1"], answered=17)], [view(11, 2, gone=["h2/1"])]),
         ([dead(15)], [fault("loss", 6, "h2", percent=60)], [fault("loss", 6, "h2", percent=10)]),
         ([*TOLERANT, fault("outage", 5, "h2"), dead(13)], RETIRED, [fault("power-off", 50, "h3", began=0)]),
+        ([dead(15)], [half_broken("unlisted")], [half_broken("settles")]),
+        ([half_broken("idle")], [dead(15)], [dead(15, "h3/1")]),
         ([dead(15)], [slow(1.6, "h2")], [slow(1.5, "h2")]),
         ([slow(1.6, "h2")], [], [dead(15, "h3/1")]),
     ],
@@ -385,6 +426,8 @@ CASES = {
         ([terminated(13)], [entry("starved", 13, began=10)], [entry("starved", 13, began=12)]),
         ([terminated(13), fault("outage", 9, "h3", began=9)], [entry("starved", 13, began=10)], []),
         ([terminated(13), fault("stop", 2.6, "h2")], [entry("exited", 10.1, "h2")], [entry("exited", 12.5, "h2")]),
+        ([terminated(20)], [half_broken("settles")], [half_broken("stays")]),
+        ([half_broken("idle")], [terminated(20)], [terminated(20, "h3")]),
         ([second()], [], [terminated(13)]),
         ([daemon("started", 1)], [], [daemon("started", 2)]),
         ([terminated(15)], [slow(1.1, "h2")], [slow(1, "h2")]),
@@ -464,8 +507,7 @@ CASES = {
         ([fault("programs", 30, "h2", candidates=["h2"])], vacant(10, 40), vacant(10, 40, "muster lock")),
         ([], vacant(10, 11), vacant(10, 14)),
         ([fault("power-off", 60, "h2")], vacant(10, 15), vacant(10, 40)),
-        (vacant(13, 18), [fault("outage", 9, "h2", can_send=True)], [fault("outage", 9, "h2")]),
-        ([fault("outage", 20, "h2", can_send=True)], vacant(13, 18), vacant(13, 23)),
+        ([fault("outage", 20, "h2")], vacant(13, 15.5), vacant(13, 18)),
         (vacant(10, 60), [fault("power-off", 50, "h2", "h3")], [fault("power-off", 50, "h2")]),
     ],
     "unexplained unowned shard": [

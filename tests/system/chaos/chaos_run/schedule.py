@@ -12,8 +12,9 @@ from testbed.wait import eventually
 from .checks.progress import missing_progress
 from .cluster import names
 from .conditions import ADAPTATION
+from .history import having
 from .interruptions import draw_interruption
-from .machine import RESOURCES
+from .machine import RESOURCES, Machine
 from .scene import RECOVERY, Scene, Victims
 from .steps import FOREGROUND, STEPS
 from .steps.step import minority
@@ -140,9 +141,14 @@ def perform(scene: Scene, name: str, victims: Victims) -> None:
 
 
 def restart_readmitted(scene: Scene) -> None:
-    """A new process is readmitted without the wait that its predecessor has earned."""
-    readmitted = [one for one in scene.cluster.machines if one.status().get("instance") != one.first_instance]
-    if readmitted:
+    """A new process returns without the wait that its predecessor has earned by being removed or degraded."""
+    degraded = {one["subject"] for one in having("event", scene.history.read()) if one["type"] == "member-degraded"}
+
+    def has_record(machine: Machine) -> bool:
+        instance = machine.status().get("instance")
+        return instance != machine.first_instance or f"{machine.name}/{instance}" in degraded
+
+    if readmitted := list(filter(has_record, scene.cluster.machines)):
         perform(scene, "rolling-restart", readmitted)
         scene.await_steady()
 

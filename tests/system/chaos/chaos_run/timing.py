@@ -19,6 +19,11 @@ class Timing(NamedTuple):
     def longest_lock_lease(self) -> float:
         return self.lock_lease(math.inf)
 
+    @property
+    def loss_window(self) -> float:
+        """The time over which a member measures its packet loss."""
+        return 5 * max(self.outage_tolerance, 2)
+
 
 PRESETS = {
     "lan": Timing(2, 1, 2.4),

@@ -1,7 +1,21 @@
 """Judges a history. It shares no code with Muster, and knows only what the programs and the steps recorded."""
 
 from ..history import Entry
-from . import accounts, apps, causes, deadlines, departures, events, holders, isolation, lock_ledgers, registrations, tags, views
+from . import (
+    accounts,
+    apps,
+    causes,
+    deadlines,
+    departures,
+    events,
+    half_broken,
+    holders,
+    isolation,
+    lock_ledgers,
+    registrations,
+    tags,
+    views,
+)
 from .base import Violation
 
 CHECKS = [
@@ -29,6 +43,7 @@ CHECKS = [
     deadlines.check_tolerance,
     deadlines.check_moves,
     departures.check_departures,
+    half_broken.check_half_broken_hosts,
     causes.check_causes,
     accounts.check_accounts,
     isolation.check_sightings,

@@ -47,11 +47,6 @@ def beyond(limit: float, one: Disturbance, end: float, effects: set[Effect], hos
     return [Allowance(effects, hosts, max(one.first, exceeded), one.expiry)] if exceeded <= end else []
 
 
-def is_light_loss(one: Disturbance) -> bool:
-    """Heavier loss can silence a host for the whole tolerance by chance."""
-    return one.kind == "loss" and one.facts["percent"] <= 10 and one.lowest.outage_tolerance >= 2
-
-
 def verdicts(one: Disturbance) -> Iterator[Allowance]:
     """docs/events.md, "Detection time"."""
     tolerance = one.lowest.outage_tolerance
@@ -59,7 +54,7 @@ def verdicts(one: Disturbance) -> Iterator[Allowance]:
         yield Allowance({Effect.VERDICT}, one.hosts, one.first, one.steady)
     elif one.kind in ("pause-agent", "pause-host"):
         yield from beyond(max(tolerance, STALL_TIMEOUT), one, one.last, {Effect.VERDICT}, one.hosts)
-    elif one.kind in SILENT and not is_light_loss(one):
+    elif one.kind in SILENT and not one.is_light_loss and not one.is_moderate_loss:
         yield from beyond(tolerance, one, one.last, {Effect.VERDICT}, EVERYWHERE if one.breaks_quorum else one.hosts)
 
 
@@ -67,7 +62,7 @@ def lost_leases(one: Disturbance) -> Iterator[Allowance]:
     """docs/locks.md, "Which outages terminate a job"."""
     tolerance, effects = one.lowest.outage_tolerance, {*TERMINATION, Effect.SKIPPED_CRON}
     end = one.last + RESUMPTION if one.kind in AGENT_DOWN else one.last
-    if is_light_loss(one) or one.is_routine:
+    if one.is_light_loss or one.is_routine:
         return
     if one.kind in {*HOST_DOWN, "programs"}:
         yield Allowance({*TERMINATION, Effect.SHORT_GRACE}, one.hosts, one.first, one.expiry)

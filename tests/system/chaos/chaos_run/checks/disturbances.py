@@ -21,6 +21,17 @@ SILENT: set[Kind] = {*AGENT_DOWN, "pause-agent", "pause-host", "outage", "loss"}
 # A voter that leaves hands its vote over first.
 NOT_VOTING: set[Kind] = {*SILENT, "disk"} - {"leave"}
 
+# What must become of a half-broken host:
+#   stays     it is never unlisted or removed, and keeps its jobs
+#   settles   it is not removed; it may be unlisted, and its jobs may move
+#   unlisted  no other host lists it, and the problems name it; it may be removed, and its jobs may move
+#   idle      the same, and it holds no lock or shard that another host wants
+Outcome = Literal["stays", "settles", "unlisted", "idle"]
+OUT_OF_SERVICE: set[Outcome] = {"unlisted", "idle"}
+
+# The time from the end of its fault until it is listed again, in units of `Timing.loss_window`.
+BACK_WITHIN = 6
+
 # "Within a second of its first answer it is back."
 RETURN = 1
 
@@ -80,6 +91,22 @@ class Disturbance:
         return is_quick and is_tolerant and (not self.breaks_quorum or all(one.is_routine for one in faults))
 
     @property
+    def outcome(self) -> Outcome | None:
+        """Only a half-broken host has one."""
+        return self.facts.get("outcome")
+
+    @property
+    def is_light_loss(self) -> bool:
+        """Whether it may cause no harm. Any loss can silence a host for a lower tolerance by chance."""
+        is_light = self.outcome == "stays" or self.facts.get("percent", 100) <= 10
+        return is_light and self.lowest.outage_tolerance >= 2
+
+    @property
+    def is_moderate_loss(self) -> bool:
+        """Whether it may move work, but cause no verdict."""
+        return self.outcome == "settles" and self.lowest.outage_tolerance >= 2
+
+    @property
     def is_limping(self) -> bool:
         """Whether its hosts keep asking for locks, but use them late or not at all."""
         return self.kind in ("hang", "pause-programs", "loss", "slow")
@@ -120,6 +147,8 @@ class Disturbance:
         """When its hosts take part again."""
         if self.kind == "stop":
             return min(self.last + RETURN, self.ready, self.steady)
+        if self.outcome in OUT_OF_SERVICE:
+            return min(self.last + BACK_WITHIN * self.highest.loss_window, self.steady)
         may_be_removed = self.kind in SILENT - AGENT_DOWN and self.last - self.first > self.lowest.outage_tolerance
         return min(self.voting + (READMISSION if may_be_removed else 0), self.steady)
 

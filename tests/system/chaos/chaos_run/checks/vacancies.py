@@ -64,13 +64,6 @@ def of_removed_holders(one: Disturbance) -> Iterator[Allowance]:
             yield Allowance({Effect.EMPTY_SERVICE}, {host}, one.first, last, Role.HOLDER)
 
 
-def of_sending_holders(one: Disturbance) -> Iterator[Allowance]:
-    """docs/design.md, "Outages": the coordinator counts a lease from the last renewal that it receives."""
-    if one.facts.get("can_send"):
-        last_renewal = min(one.first + one.lock_lease, one.last)
-        yield replace(until(one, last_renewal + one.lock_lease, Role.HOLDER), most=one.lock_lease)
-
-
 def of_offers(one: Disturbance) -> Iterator[Allowance]:
     """docs/locks.md, "Behavior during failures". No list shows an offer, so any silent waiter may be the successor."""
     if one.kind in SILENT and not one.is_too_short_for_election:
@@ -120,7 +113,6 @@ def of_observer(one: Disturbance) -> Iterator[Allowance]:
 RULES = [
     of_holders,
     of_removed_holders,
-    of_sending_holders,
     of_offers,
     of_coordinator,
     of_majority,

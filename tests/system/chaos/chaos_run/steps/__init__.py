@@ -3,6 +3,7 @@
 from . import (
     acknowledged,
     disks,
+    half_broken,
     moves,
     neighbours,
     network,
@@ -18,7 +19,7 @@ from . import (
 )
 
 FAULTS = processes.STEPS | network.STEPS | slow_links.STEPS | disks.STEPS | other_clusters.STEPS | together.FAULTS
-FAULTS |= acknowledged.STEPS | tags.STEPS | neighbours.STEPS | registrations.STEPS
+FAULTS |= acknowledged.STEPS | tags.STEPS | neighbours.STEPS | registrations.STEPS | half_broken.STEPS
 OPERATIONS = rollouts.STEPS | scaling.STEPS | moves.STEPS | steering.STEPS | together.OPERATIONS
 STEPS = FAULTS | OPERATIONS
 

@@ -18,8 +18,7 @@ def hosts(machines: Victims) -> list[Host]:
 def split(both_ways: bool) -> Action:
     def run(scene: Scene, victims: Victims) -> None:
         sources, targets = scene.dice.sample([hosts(victims), hosts(scene.others(victims))], 2)
-        can_send = not both_ways and targets == hosts(victims)
-        with scene.disturbing("outage", victims, can_send=can_send), partition(sources, targets, both_ways):
+        with scene.disturbing("outage", victims), partition(sources, targets, both_ways):
             pause(scene.cluster.timing().outage_tolerance + scene.dice.uniform(1, 8))
             scene.allow_overlap()
 
