@@ -15,6 +15,8 @@ pub enum Cut {
     Outgoing(Vec<usize>),
     /// Drops this percentage of the packets from these hosts.
     OutgoingLoss(Vec<usize>, u8),
+    /// Drops the packets from these hosts that have more than this many bytes.
+    Oversized(Vec<usize>, u16),
     /// Drops all packets between the two groups, in both directions.
     Between(Vec<usize>, Vec<usize>),
     /// Drops UDP from the first group to the second.
@@ -70,6 +72,9 @@ impl Cut {
             Cut::OutgoingLoss(hosts, percent) => {
                 let from = from(hosts);
                 format!("  {from} numgen random mod 100 < {percent} counter drop\n")
+            }
+            Cut::Oversized(hosts, bytes) => {
+                format!("  {} meta length > {bytes} counter drop\n", from(hosts))
             }
             Cut::Between(left, right) => {
                 let way = |left, right| format!("  {} {} counter drop\n", from(left), to(right));

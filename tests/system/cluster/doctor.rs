@@ -34,7 +34,13 @@ fn run_doctor(cluster: &Cluster, number: usize) -> (Option<i32>, Report) {
 }
 
 /// Waits for a finding with this check and grade that contains `words` and has advice.
-fn wait_finding(cluster: &Cluster, number: usize, check: &str, grade: &str, words: &str) {
+pub(crate) fn wait_finding(
+    cluster: &Cluster,
+    number: usize,
+    check: &str,
+    grade: &str,
+    words: &str,
+) {
     let what = format!("the doctor on n{number} reports {check}");
     cluster.wait(TIMEOUT, &what, |cluster| {
         let (status, report) = run_doctor(cluster, number);
@@ -127,6 +133,28 @@ fn network_and_host_faults_are_reported_until_they_are_fixed() {
     fs::set_permissions(&data, Permissions::from_mode(0o777)).expect("root may do that");
     wait_finding(&cluster, 1, "data", "fail", "other users can write to it");
     fs::set_permissions(&data, Permissions::from_mode(0o700)).expect("root may do that");
+    wait_healthy(&cluster);
+}
+
+#[test]
+fn a_path_that_drops_large_packets_is_reported() {
+    let cluster = Cluster::formed(Options::of(2).with(&["--period", "1s"]));
+    for (bytes, grade, words) in [
+        (
+            1400,
+            "warn",
+            "full-size packets of 1500 bytes do not arrive",
+        ),
+        (
+            1000,
+            "fail",
+            "packets of 1228 bytes, the largest that Muster sends",
+        ),
+    ] {
+        cluster.network().impose(&[Cut::Oversized(vec![1], bytes)]);
+        wait_finding(&cluster, 1, "mtu", grade, words);
+    }
+    cluster.network().heal();
     wait_healthy(&cluster);
 }
 

@@ -24,6 +24,16 @@ const ICMP_TIMEOUT: Duration = Duration::from_millis(300);
 /// that the datagram arrived.
 const DISCARD_PORT: u16 = 9;
 
+/// How often a small packet must arrive while a large one does not, to rule out random loss.
+const COMPARISONS: u32 = 4;
+
+/// After this many timeouts of both sizes in a row, the host sends no ICMP. Together they outlast
+/// the limit of Linux, which is one response a second.
+const SILENCES: u32 = 4;
+
+/// The largest IPv4 packet. The MTU of the loopback interface is higher.
+const MAX_PACKET: u32 = 65_535;
+
 const UDP_HEADER: u32 = 8;
 
 /// The TCP header with the timestamp option.
@@ -50,6 +60,8 @@ pub(super) struct Path {
     pub(super) mtu: Option<u32>,
     /// Whether datagrams of Muster's maximum size arrive.
     pub(super) large: Large,
+    /// The size of a full packet on the route, if those are lost although `large` ones arrive.
+    pub(super) lost_full_size: Option<u32>,
 }
 
 /// The result of sending large datagrams with the don't-fragment flag.
@@ -70,23 +82,32 @@ impl Path {
             connected: Connected::Failed("the check did not finish".to_owned()),
             mtu: None,
             large: Large::Unknown,
+            lost_full_size: None,
         }
     }
 }
 
-/// Probes the path to an address. Takes at most [`CONNECT_TIMEOUT`] plus three times
-/// [`ICMP_TIMEOUT`], and the `round_trip` of a slow link.
+/// Probes the path to an address. That takes a few seconds if packets are lost.
 pub(super) fn check(to: SocketAddr, round_trip: Duration) -> Path {
     let connected = connect(to, CONNECT_TIMEOUT + round_trip);
-    let (known, large) = discover(to.ip()).unwrap_or((None, Large::Unknown));
+    let ip = to.ip();
+    let large = send_packets(ip, needed(ip)).unwrap_or(Large::Unknown);
+    let known = known_mtu(ip).ok();
+    // Agents limit their own TCP segments, so those do not show what other programs send.
+    let lost_full_size = known.filter(|mtu| {
+        large == Large::Arrives
+            && *mtu > needed(ip)
+            && send_packets(ip, MAX_PACKET.min(*mtu)).is_ok_and(|full| full == Large::Lost)
+    });
     let of_segments = match connected {
-        Connected::Yes { segment } => segment.map(|bytes| bytes + TCP_HEADER + ip_header(to.ip())),
+        Connected::Yes { segment } => segment.map(|bytes| bytes + TCP_HEADER + ip_header(ip)),
         Connected::Refused | Connected::NoRoute | Connected::Failed(_) => None,
     };
     Path {
         connected,
         mtu: [known, of_segments].into_iter().flatten().min(),
         large,
+        lost_full_size,
     }
 }
 
@@ -119,10 +140,17 @@ fn any(to: IpAddr) -> IpAddr {
     }
 }
 
-/// Runs path MTU discovery: sends a datagram of Muster's maximum size with the don't-fragment flag,
-/// and a small one for comparison. Returns the MTU that the kernel knows afterwards, and whether
-/// the large datagram arrived.
-fn discover(to: IpAddr) -> io::Result<(Option<u32>, Large)> {
+/// The path MTU that the kernel knows, which includes what routers have reported.
+fn known_mtu(to: IpAddr) -> io::Result<u32> {
+    let socket = discard_socket(to)?;
+    Ok(match to {
+        IpAddr::V4(_) => ip_mtu(&socket)?,
+        IpAddr::V6(_) => ipv6_mtu(&socket)?,
+    })
+}
+
+/// A socket whose datagrams have the don't-fragment flag.
+fn discard_socket(to: IpAddr) -> io::Result<UdpSocket> {
     let socket = UdpSocket::bind((any(to), 0))?;
     match to {
         IpAddr::V4(_) => set_ip_mtu_discover(&socket, Ipv4PathMtuDiscovery::DO)?,
@@ -130,25 +158,37 @@ fn discover(to: IpAddr) -> io::Result<(Option<u32>, Large)> {
     }
     socket.connect((to, DISCARD_PORT))?;
     socket.set_read_timeout(Some(ICMP_TIMEOUT))?;
-    let answered = |bytes: &[u8]| {
-        let sent = socket.send(bytes).is_ok();
-        let response = socket.recv(&mut [0]);
-        sent && response.is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused)
-    };
-    // An oversized datagram shows in the MTU below. Try twice, because any packet can be lost.
-    let large = [0; limits::DATAGRAM_BYTES];
-    let large = if answered(&large) {
-        Large::Arrives
-    } else if answered(&[0]) && !answered(&large) {
-        Large::Lost
-    } else {
-        Large::Unknown
-    };
-    let known = match to {
-        IpAddr::V4(_) => ip_mtu(&socket),
-        IpAddr::V6(_) => ipv6_mtu(&socket),
-    };
-    Ok((known.ok(), large))
+    Ok(socket)
+}
+
+/// Finds out whether IP packets of this size arrive.
+fn send_packets(to: IpAddr, size: u32) -> io::Result<Large> {
+    let (of_large, of_small) = (discard_socket(to)?, discard_socket(to)?);
+    let body = vec![0; (size - UDP_HEADER - ip_header(to)) as usize];
+    let is_refusal = |error: &io::Error| error.kind() == io::ErrorKind::ConnectionRefused;
+    let (mut comparisons, mut silences, mut is_first) = (0, 0, true);
+    while comparisons < COMPARISONS {
+        // Hosts limit their rate of ICMP. The small packet goes last, so that the limit cannot
+        // suppress only the response to the large one. A healthy path needs no comparison.
+        let sent = of_large.send(&body);
+        if !std::mem::take(&mut is_first) {
+            of_small.send(&[0])?;
+        }
+        match sent.and_then(|_| of_large.recv(&mut [0])) {
+            Err(error) if is_refusal(&error) => return Ok(Large::Arrives),
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+            // Such as a router's report of a lower MTU, to which TCP adapts.
+            Ok(_) | Err(_) => return Ok(Large::Unknown),
+        }
+        if of_small.take_error()?.as_ref().is_some_and(is_refusal) {
+            (comparisons, silences) = (comparisons + 1, 0);
+        } else if silences == SILENCES {
+            return Ok(Large::Unknown);
+        } else {
+            silences += 1;
+        }
+    }
+    Ok(Large::Lost)
 }
 
 /// The size of an IP packet to `to` that carries the largest datagram.
@@ -164,10 +204,12 @@ fn ip_header(of: IpAddr) -> u32 {
     }
 }
 
-/// Checks that the largest datagrams fit into one packet.
+/// Checks that the largest datagrams fit into one packet, and that full-size packets arrive.
 pub(super) fn size(name: &str, to: IpAddr, path: &Path) -> Option<Finding> {
     let needed = needed(to);
     let fits = path.mtu.is_none_or(|mtu| mtu >= needed);
+    let advice = "raise the MTU of the tunnel on the path, or lower this host's interface MTU to \
+                  match; also allow ICMP \"fragmentation needed\" and \"packet too big\"";
     if fits && path.large == Large::Lost {
         return Some(Finding::fail(
             "mtu",
@@ -175,9 +217,16 @@ pub(super) fn size(name: &str, to: IpAddr, path: &Path) -> Option<Finding> {
                 "{name}: packets of {needed} bytes, the largest that Muster sends, do not arrive \
                  at {to}, although small ones do: a device on the path drops them silently"
             ),
-            "raise the MTU of the tunnel on the path, or lower this host's interface MTU to \
-             match; also allow ICMP \"fragmentation needed\" and \"packet too big\"",
+            advice,
         ));
+    }
+    // Only a warning, because TCP is not affected if its segment size is clamped on the path.
+    if let Some(bytes) = path.lost_full_size {
+        let found = format!(
+            "{name}: full-size packets of {bytes} bytes do not arrive at {to}, although smaller \
+             ones do: Muster works, but large transfers of other programs may hang"
+        );
+        return Some(Finding::warn("mtu", found, advice));
     }
     let too_small = path.mtu.filter(|_| !fits)?;
     Some(Finding::warn(

@@ -7,6 +7,7 @@ fn path(mtu: Option<u32>) -> Path {
         connected: Connected::Refused,
         mtu,
         large: Large::Unknown,
+        lost_full_size: None,
     }
 }
 

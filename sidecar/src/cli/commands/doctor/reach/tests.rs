@@ -92,6 +92,7 @@ fn tcp(places: [bool; 2], links: &[(bool, &str)], connected: Connected) -> Optio
         connected,
         mtu: None,
         large: Large::Unknown,
+        lost_full_size: None,
     };
     streams(&buddies(&rings)[0], &rings, &path)
 }
