@@ -326,8 +326,8 @@ type Endpoint struct {
 	// The port, or 0 if it has none.
 	Port int `json:"port"`
 	// The reason for its health: `passing`, `warning`, `starting`, `check-failed`,
-	// `reported-failing`, `draining`, `member-draining`, `member-unreachable` or `not-holder`. More
-	// values may be added.
+	// `reported-failing`, `draining`, `member-draining`, `member-degraded`, `member-unreachable` or
+	// `not-holder`. More values may be added.
 	Reason string `json:"reason"`
 	// Whether this is its last state from before its agent stopped.
 	Retained bool `json:"retained"`
@@ -609,6 +609,17 @@ type locks struct {
 	Locks []LockInfo `json:"locks"`
 }
 
+// Loss: The packet loss of a member, which it has measured with new TCP connections to other
+// members.
+type Loss struct {
+	// Up to four members to which its connections fail most often.
+	Peers []string `json:"peers"`
+	// The percentage of its new connections that fail.
+	Percent int `json:"percent"`
+	// Whether so many fail that its locks move to other members.
+	Severe bool `json:"severe"`
+}
+
 // Member: A member as the agent currently sees it.
 type Member struct {
 	// The member's IP address and port.
@@ -620,6 +631,9 @@ type Member struct {
 	Incarnation uint64 `json:"incarnation"`
 	// The number of this run of the member. A later start has a larger number. Below 2^53.
 	Instance uint64 `json:"instance"`
+	// Present while the member loses far more packets than its peers. It is then `degraded`, unless
+	// it is in a worse state. A change of the figure alone causes no event.
+	Loss *Loss `json:"loss,omitempty"`
 	// The member's name, unique in the cluster: 1 to 128 bytes of printable UTF-8.
 	Name string `json:"name"`
 	// The smoothed round-trip time in microseconds, or null if it has not been measured yet.
@@ -974,6 +988,8 @@ type Status struct {
 	Access string `json:"access,omitempty"`
 	// The address that the agent advertises to other members.
 	Addr string `json:"addr"`
+	// Present and true while this member hears the others, but none of them reaches it at `addr`.
+	AddressUnreachable bool `json:"address_unreachable,omitempty"`
 	// A description of what the agent is blocked on, such as other members or its admission to the
 	// view. Null if it is not blocked.
 	Awaits string `json:"awaits"`
@@ -1119,7 +1135,8 @@ type Event struct {
 	Cursor string `json:"cursor,omitempty"`
 	// The number of the coordinator's term, or 0 if there is none yet.
 	Epoch uint64 `json:"epoch,omitempty"`
-	// The evidence for the decision (`member-degraded`, and `member-dead` with cause `convicted`).
+	// The evidence for the decision (`member-dead` with cause `convicted`, and a `member-degraded`
+	// that a coordinator of release 0.6 has decided).
 	Grounds *Grounds `json:"grounds,omitempty"`
 	// The group's name.
 	Group string `json:"group,omitempty"`

@@ -22,6 +22,7 @@ pub use agreed::{coordinator, evidence, lineage_word};
 pub(crate) use apps::status_and_signal;
 pub use apps::{app, apps_of, ending, health, signal_name};
 pub(crate) use conflict::{CONFLICT_ADVICE, describe_conflict};
+pub(crate) use events::EventReport;
 pub use events::event;
 pub use keys::keys;
 pub(crate) use lock_entries::{lock_action, lock_run, run_decision};
@@ -35,6 +36,7 @@ pub use muster_client::shapes::{
     Problem, RESET, Recover, Removed, Reset, Ring, Rings, STATES, Seed, SignalWord, Suspicion,
     Testimony, Word, WrittenLedger,
 };
+pub(crate) use muster_client::shapes::{Loss, MemberReport};
 pub use muster_swim::{Dropped, Stats};
 pub(crate) use rtt::rtt;
 pub(crate) use services::{endpoint, endpoint_health};
@@ -72,6 +74,20 @@ pub fn member(info: &MemberInfo, clock: &Clock) -> Member {
         is_self: info.is_self,
         rtt_us: info.rtt.map(micros),
     }
+}
+
+/// The packet loss of this instance of a member, if it has published one.
+pub(crate) fn loss(info: &MemberInfo, node: &Node) -> Option<Loss> {
+    let name = info.name.as_str();
+    let measured = node.loss(name)?;
+    // An event or a list can be about an instance that has been replaced since.
+    if node.member(name)?.instance != info.instance {
+        return None;
+    }
+    let mut loss = Loss::default();
+    (loss.percent, loss.severe) = (measured.percent, measured.is_severe);
+    loss.peers = measured.peers.iter().map(ToString::to_string).collect();
+    Some(loss)
 }
 
 /// Converts a seed and its state.

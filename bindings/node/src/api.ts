@@ -379,8 +379,8 @@ export interface Endpoint {
   health: string;
   /**
    * The reason for its health: `passing`, `warning`, `starting`, `check-failed`,
-   * `reported-failing`, `draining`, `member-draining`, `member-unreachable` or `not-holder`. More
-   * values may be added.
+   * `reported-failing`, `draining`, `member-draining`, `member-degraded`, `member-unreachable` or
+   * `not-holder`. More values may be added.
    */
   reason: string;
   /** The details from its check or from the app, which may be empty. */
@@ -395,7 +395,8 @@ export interface Endpoint {
  * The `data` of an event. Hints (`member-suspect`, `member-unreachable`, `member-reachable`) are
  * this agent's own opinion or the voters' early finding, and can be wrong. Verdicts (`member-up`,
  * `member-dead`, `member-left`) are agreed, and are never retracted for that instance of the
- * member. `member-degraded` is agreed, but not final.
+ * member. `member-degraded` reports the member's own measurement of its packet loss, and is not
+ * final.
  */
 export interface Event {
   /**
@@ -440,7 +441,8 @@ export interface Event {
     | "name-taken" | "exited" | "signalled" | "detached" | "lost" | "unknown" | "member-dead"
     | "member-left" | "member-replaced" | "error" | "check-failed" | "stalled" | "moved";
   /**
-   * The evidence for the decision (`member-degraded`, and `member-dead` with cause `convicted`).
+   * The evidence for the decision (`member-dead` with cause `convicted`, and a `member-degraded`
+   * that a coordinator of release 0.6 has decided).
    */
   grounds?: Grounds;
   /** The app's health (`app-up`, `app-health`). */
@@ -669,6 +671,11 @@ export interface HistoryRecord {
   instance?: bigint;
   /** The lock's name. */
   lock?: string;
+  /**
+   * For a change of the state of a member that loses packets: the percentage of its new connections
+   * that failed.
+   */
+  loss_percent?: number;
   /** What the program has said about its health or its failure. */
   note?: string;
   /** For `lock-paused`: the length of the pause, in milliseconds. */
@@ -1025,6 +1032,16 @@ export interface Locks {
   locks: Array<Lock>;
 }
 
+/** The packet loss of a member, which it has measured with new TCP connections to other members. */
+export interface Loss {
+  /** The percentage of its new connections that fail. */
+  percent: number;
+  /** Whether so many fail that its locks move to other members. */
+  severe: boolean;
+  /** Up to four members to which its connections fail most often. */
+  peers: Array<string>;
+}
+
 /** A member as the agent currently sees it. */
 export interface Member {
   /** The member's name, unique in the cluster: 1 to 128 bytes of printable UTF-8. */
@@ -1058,6 +1075,11 @@ export interface Member {
   self: boolean;
   /** The smoothed round-trip time in microseconds, or null if it has not been measured yet. */
   rtt_us: number | null;
+  /**
+   * Present while the member loses far more packets than its peers. It is then `degraded`, unless
+   * it is in a worse state. A change of the figure alone causes no event.
+   */
+  loss?: Loss;
 }
 
 /** A period in which a member was not alive. */
@@ -1699,6 +1721,8 @@ export interface Status {
   stats: Stats;
   /** The class of access of the client that sent `GET /v1/status`: `read`, `app` or `admin`. */
   access?: string;
+  /** Present and true while this member hears the others, but none of them reaches it at `addr`. */
+  address_unreachable?: boolean;
   /**
    * The protocol version that the cluster uses: 8 for release 0.6, and 9 for 0.7. Absent until the
    * member has joined a cluster, and before release 0.6.

@@ -11,9 +11,9 @@ use crate::operations;
 use crate::operations::ledgers::LedgerOf;
 use crate::shapes::{
     Apps, Coordinator, Ended, Evidence, Failover, Failure, History, Keys, Ledger, LeftLedgers,
-    Lock, LockReport, LockReports, LockWaiters, Locks, Member, Members, OpenProblems, Reloaded,
-    Removed, Rings, Rtt, Service, Services, ShardGroups, ShardTable, Status, StatusReport,
-    WrittenLedger,
+    Lock, LockReport, LockReports, LockWaiters, Locks, Member, MemberReport, MemberReports,
+    Members, OpenProblems, Reloaded, Removed, Rings, Rtt, Service, Services, ShardGroups,
+    ShardTable, Status, StatusReport, WrittenLedger,
 };
 
 /// Each row defines a method of [`Client`] and one of [`AsyncClient`]. It has the documentation, an
@@ -95,6 +95,16 @@ methods! {
     /// Looks up a member by name.
     [r#"let member = client.member("n3")"#, r#"println!("n3 is {}", member.state);"#]
     fn member(name: &str) -> Member { operations::member(name) }
+
+    /// Like `member`, with the member's packet loss.
+    [r#"let report = client.member_report("n3")"#, r#"println!("{:?}", report.loss);"#]
+    fn member_report(name: &str) -> MemberReport { operations::member_report(name) }
+
+    /// Like `members`, with the packet loss of each member.
+    [r#"let all = client.member_reports(&[])"#, r#"println!("{:?}", all.members[0].loss);"#]
+    fn member_reports(filter: &[(&str, &str)]) -> MemberReports as client {
+        operations::member_reports(&query(filter), client.timeout())
+    }
 
     /// Looks up a member, waiting until the agent knows this incarnation of it or a later one. Pass
     /// the result of `set_tag` or `remove_tag` to read that change on any agent.

@@ -30,6 +30,7 @@ mod history;
 mod keys;
 mod ledgers;
 mod locks;
+mod loss;
 mod problems;
 mod rtt;
 mod runs;
@@ -67,6 +68,7 @@ pub use locks::ResumableLockLine;
 pub use locks::{
     Failover, Lock, LockAction, LockHolder, LockLine, LockWaiter, LockWaiters, Locks, PastLock,
 };
+pub use loss::{Loss, MemberReport, MemberReports};
 pub use problems::{OpenProblem, OpenProblems};
 pub use rtt::{MemberRtt, Rtt, ZoneRtt};
 pub use runs::LockRun;
@@ -183,6 +185,7 @@ pub struct Members {
     #[cfg_attr(feature = "schema", schemars(transform = schema::cursor))]
     pub cursor: String,
     /// The members that match the filters.
+    #[cfg_attr(feature = "schema", schemars(with = "Vec<MemberReport>"))]
     pub members: Vec<Member>,
 }
 
@@ -402,6 +405,9 @@ pub struct StatusReport<S = Counters> {
     /// the last one if it ended within a minute. Absent unless that is over 400 ms.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub slow_save_ms: Option<u64>,
+    /// Present and true while this member hears the others, but none of them reaches it at `addr`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub address_unreachable: bool,
 }
 
 impl<S> From<Status<S>> for StatusReport<S> {
@@ -429,6 +435,7 @@ impl<S> From<Status<S>> for StatusReport<S> {
             cluster_version: None,
             downgrade_held: false,
             slow_save_ms: None,
+            address_unreachable: false,
         }
     }
 }

@@ -8,7 +8,7 @@ use std::task::Waker;
 use muster_client::shapes::{SHARD_EVENT_TYPES, ShardEvent};
 
 use self::block::Block;
-use crate::shapes::{Cursor, EVENT_TYPES, Event, RESET, Word};
+use crate::shapes::{Cursor, EVENT_TYPES, Event, EventReport, Loss, RESET, Word};
 
 /// The limit on the size of the stored events, regardless of the capacity. With the default
 /// capacity, only events that hardly compress reach it.
@@ -95,6 +95,17 @@ impl EventLog {
     pub fn publish(&mut self, mut event: Event) -> &Event {
         event.cursor = self.advance();
         self.store(&event.kind, frame(&event.cursor, &event.kind, &event));
+        self.last.insert(event)
+    }
+
+    /// Like [`EventLog::publish`], for an event about a member that may lose packets.
+    pub(crate) fn publish_with_loss(&mut self, mut event: Event, loss: Option<Loss>) -> &Event {
+        let Some(loss) = loss else {
+            return self.publish(event);
+        };
+        event.cursor = self.advance();
+        let report = EventReport::new(&event, loss);
+        self.store(&event.kind, frame(&event.cursor, &event.kind, &report));
         self.last.insert(event)
     }
 

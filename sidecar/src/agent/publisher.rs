@@ -31,6 +31,7 @@ impl Publisher {
         self.log_limit.log_summary(now);
         while let Some(event) = handle.change(|node| node.poll_event()) {
             handle.note_member(&event.member.name);
+            handle.note_verdict(&event.member);
             if !self.is_new(&event.member)
                 && !handle.read(|node| self.has_stayed_away(&event.member, &node.me()))
             {
@@ -40,10 +41,12 @@ impl Publisher {
             handle.catalog().note_late_crash(&event);
             let shown = shapes::event(&event, handle.clock());
             handle.read(|node| (handle.recorder()).observe((&event, &shown), node, handle.clock()));
+            let loss = handle.read(|node| shapes::loss(&event.member, node));
+            let loss_percent = loss.as_ref().map(|loss| loss.percent);
             let mut log = handle.log().borrow_mut();
-            let event = log.publish(shown);
+            let event = log.publish_with_loss(shown, loss);
             if self.log_limit.allow(event, now) {
-                report::event(event);
+                report::event_with_loss(event, loss_percent);
             }
         }
         handle.publish_members();

@@ -300,8 +300,17 @@ impl Recorder {
             let gap = settings.period.as_millis() / (2 * settings.rings as u128 + 2);
             record.unnoticed_ms = gap.try_into().ok();
         }
+        if matches!(
+            record.kind,
+            Kind::MemberSuspect | Kind::MemberDegraded | Kind::MemberUnreachable | Kind::MemberDead
+        ) {
+            record.loss_percent = shapes::loss(&event.member, node).map(|loss| loss.percent);
+        }
         let is_death = matches!(event.kind, EventKind::Dead { .. });
-        let is_agreed = record.kind == Kind::MemberDegraded || record.cause == Some(Cause::Verdict);
+        // A member that is degraded for its loss has no case, and must not get an earlier one.
+        let is_agreed = matches!(event.kind, EventKind::Degraded { evidence: Some(_) })
+            || record.kind == Kind::MemberDegraded && record.loss_percent.is_none()
+            || record.cause == Some(Cause::Verdict);
         if is_death || is_agreed {
             let files = node.case_files(event.member.name.as_str());
             let mut files = files.iter();

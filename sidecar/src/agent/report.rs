@@ -14,7 +14,7 @@ use crate::shapes::Event;
 
 /// Logs an event. This is a macro because `tracing` needs a constant level.
 macro_rules! log_event {
-    ($level:expr, $event:expr) => {{
+    ($level:expr, $event:expr, $loss_percent:expr) => {{
         let (event, member, details) = ($event, &$event.member, &$event.details);
         let names = |list: Option<&Vec<String>>| {
             let list = list.filter(|names| !names.is_empty());
@@ -53,6 +53,7 @@ macro_rules! log_event {
             reached = names(grounds.map(|grounds| &grounds.reached)),
             no_testimony = names(grounds.map(|grounds| &grounds.no_testimony)),
             took_ms = grounds.map(|grounds| grounds.took_ms),
+            loss_percent = $loss_percent,
             tags = tags,
             "{}",
             event.kind
@@ -62,14 +63,19 @@ macro_rules! log_event {
 
 /// Logs an event as one line.
 pub(crate) fn event(event: &Event) {
+    event_with_loss(event, None);
+}
+
+/// Logs an event about a member that may lose packets.
+pub(super) fn event_with_loss(event: &Event, loss_percent: Option<u8>) {
     match &*event.kind {
         // These are the first things to look for in an incident.
-        "quorum-lost" | "self-removed" => log_event!(tracing::Level::WARN, event),
+        "quorum-lost" | "self-removed" => log_event!(tracing::Level::WARN, event, loss_percent),
         // A forced recovery discards whatever only the lost voters knew.
         "quorum-regained" if event.details.recovered == Some(true) => {
-            log_event!(tracing::Level::WARN, event);
+            log_event!(tracing::Level::WARN, event, loss_percent);
         }
-        _ => log_event!(tracing::Level::INFO, event),
+        _ => log_event!(tracing::Level::INFO, event, loss_percent),
     }
 }
 

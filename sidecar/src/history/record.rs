@@ -74,6 +74,8 @@ pub(crate) struct Record {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) unnoticed_ms: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) loss_percent: Option<u8>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) evidence: Option<Box<Case>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) repeats: Option<u64>,
@@ -115,6 +117,7 @@ impl Record {
             silence: None,
             tolerance_ms: None,
             unnoticed_ms: None,
+            loss_percent: None,
             evidence: None,
             repeats: None,
             since: None,

@@ -260,6 +260,40 @@ fn the_end_of_a_lost_quorum_is_no_tolerated_outage() {
 }
 
 #[test]
+fn an_incident_has_the_highest_packet_loss_of_its_member() {
+    let lossy = |ms, kind, percent: u8| {
+        record(
+            ms,
+            kind,
+            "n3",
+            json!({"instance": 1, "loss_percent": percent}),
+        )
+    };
+    let lost = "n3 lost packets (up to 70% of new connections failed)";
+    for (last, end) in [
+        (
+            of_member(40_000, "member-reachable", "n3", 1),
+            ", back after 40 s",
+        ),
+        (
+            lossy(40_000, "member-dead", 60),
+            ", declared dead after 40 s",
+        ),
+    ] {
+        let store = store_of([
+            lossy(0, "member-degraded", 40),
+            lossy(9000, "member-suspect", 70),
+            lossy(9100, "member-degraded", 65),
+            last,
+        ]);
+        assert_eq!(
+            summaries(&store, Query::default()),
+            [format!("{lost}{end}")]
+        );
+    }
+}
+
+#[test]
 fn a_member_that_only_an_isolated_one_cannot_reach_has_no_incident() {
     let degraded = |ms, observer: &str| {
         let (at, testimony) = (format_time(BASE + ms), |by, finding| {

@@ -1,14 +1,11 @@
-//! The problems that an agent's status and its table of members show.
+//! The problems that an agent's status shows.
 
 use muster_client::shapes::OpenProblem;
 use muster_swim::{SeedError, UnsupportedPeer};
 
-use super::{MEMBERS, problem};
-use crate::history::{Millis, Sentence, duration, parse_time};
-use crate::shapes::{CONFLICT_ADVICE, Member, StatusReport, describe_conflict};
-
-/// The most members that a summary describes.
-const DESCRIBED: usize = 4;
+use super::problem;
+use crate::history::{Millis, Sentence, duration};
+use crate::shapes::{CONFLICT_ADVICE, StatusReport, describe_conflict};
 
 /// An agent whose seeds have failed for this long is not merely the first to start.
 const JOIN_MS: u64 = 60_000;
@@ -45,6 +42,16 @@ pub(crate) fn describe_membership(report: &StatusReport) -> String {
 pub(crate) fn of_agent(report: &StatusReport, unready: Option<&str>) -> Vec<OpenProblem> {
     let status = &report.status;
     let mut all = Vec::from_iter(of_membership(report, unready));
+    if report.address_unreachable {
+        let text = format!(
+            "this member hears the others, but none of them reaches it at {}, the address that it \
+             advertises",
+            status.addr
+        );
+        let advice = "behind NAT or in a container, publish the port for both UDP and TCP, and set \
+                      `advertise` to the host's address. Otherwise open the port in the firewall";
+        all.push(plain("address-unreachable", text, advice));
+    }
     if let Some(conflict) = describe_conflict(report) {
         all.push(plain("conflict", conflict, CONFLICT_ADVICE));
     }
@@ -182,38 +189,4 @@ fn of_membership(report: &StatusReport, unready: Option<&str>) -> Option<OpenPro
              and which seeds respond",
         ),
     })
-}
-
-/// `troubled` has the members that are not alive, except those that have left or were removed.
-pub(crate) fn of_members(troubled: &[Member], now: Millis) -> Vec<OpenProblem> {
-    let of_state = |state: &str| {
-        let own: Vec<&Member> = troubled.iter().filter(|of| of.state == state).collect();
-        let mut sentence = Sentence::default();
-        for (at, member) in own.iter().take(DESCRIBED).enumerate() {
-            let time = duration(now.saturating_sub(parse_time(&member.since).unwrap_or(now)));
-            (sentence
-                .text(if at > 0 { ", " } else { "" })
-                .name("member", Some(&member.name)))
-            .text(format!(" at {} has been {state} for {time}", member.addr));
-        }
-        if own.len() > DESCRIBED {
-            sentence.text(format!(", and {} more", own.len() - DESCRIBED));
-        }
-        let advice = format!(
-            "`muster explain {}` shows why; check that its host and its agent are running, and run \
-             `muster doctor` there. If it will not return, run `muster remove`",
-            own.first()?.name
-        );
-        let mut problem = problem(&format!("members-{state}"), None, sentence, advice);
-        problem.members = own.iter().take(MEMBERS).map(|of| of.name.clone()).collect();
-        (problem.count, problem.since) = (
-            own.len() as u64,
-            own.iter().map(|of| of.since.clone()).min(),
-        );
-        Some(problem)
-    };
-    ["dead", "unreachable", "degraded"]
-        .into_iter()
-        .filter_map(of_state)
-        .collect()
 }

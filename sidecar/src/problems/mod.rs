@@ -1,9 +1,11 @@
 //! The one list of what is wrong now. The web page, `muster doctor` and the metrics all show it.
 //!
-//! `agent` has the problems that this agent sees by itself, and `work` describes those of services,
-//! locks and shards, which the coordinator finds, as it does the `risks`. It sends them in `pages`.
+//! `agent` and `members` have the problems that this agent sees by itself. `work` describes those
+//! of services, locks and shards, which the coordinator finds, as it does the `risks`. It sends
+//! them in `pages`.
 
 mod agent;
+mod members;
 mod pages;
 mod risks;
 mod work;
@@ -14,8 +16,9 @@ use muster_client::shapes::{OpenProblem, OpenProblems};
 
 pub(crate) use self::agent::{
     SLOW_DISK_ADVICE, describe_membership, describe_slow_disk, of_agent, of_client_limit,
-    of_members, of_unsupported, unsupported_advice,
+    of_unsupported, unsupported_advice,
 };
+pub(crate) use self::members::{LOSS_ADVICE, TroubledMember, describe_loss, of_members};
 pub(crate) use self::pages::{Pages, ProblemPage, Rank};
 pub(crate) use self::risks::{of_ineligible_standbys, of_mixed_service, of_retained_timing};
 pub(crate) use self::work::{of_condition, of_crash_loop, of_failing_app};
@@ -43,15 +46,17 @@ enum Headline {
 
 /// Each type, whether it is critical, and its headline, in the order of the list.
 #[rustfmt::skip]
-const TYPES: [(&str, bool, Headline); 24] = {
+const TYPES: [(&str, bool, Headline); 26] = {
     use Headline::{Count, Instead, Otherwise};
     [
+        ("address-unreachable", true, Instead("Other members cannot reach this agent")),
         ("quorum-lost", true, Instead("Quorum lost")),
         ("cannot-join", true, Instead("This agent cannot join")),
         ("forming", false, Instead("Cluster is forming")),
         ("not-admitted", true, Instead("This agent is not a member")),
         ("members-dead", false, Count("member", "dead", true)),
         ("members-unreachable", false, Count("member", "unreachable", true)),
+        ("members-rejoining", false, Count("member", "rejoining", true)),
         ("members-degraded", false, Count("member", "degraded", true)),
         ("service-down", true, Count("service", "down", false)),
         ("crash-loop", true, Count("program", "in a crash loop", false)),

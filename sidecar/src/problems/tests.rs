@@ -1,7 +1,7 @@
 use serde_json::{Value, json};
 
 use super::*;
-use crate::shapes::{Member, Status};
+use crate::shapes::StatusReport;
 
 fn found(changes: &Value, unready: Option<&str>) -> OpenProblems {
     let mut status = json!({"name":"n1","addr":"127.0.0.1:7946","instance":17,"incarnation":2,"cluster":"dev",
@@ -11,8 +11,8 @@ fn found(changes: &Value, unready: Option<&str>) -> OpenProblems {
     for (key, value) in changes.as_object().into_iter().flatten() {
         status[key] = value.clone();
     }
-    let status: Status = serde_json::from_value(status).expect("a status");
-    list(of_agent(&status.into(), unready), true)
+    let status: StatusReport = serde_json::from_value(status).expect("a status");
+    list(of_agent(&status, unready), true)
 }
 
 #[test]
@@ -46,12 +46,7 @@ fn an_agent_that_cannot_work_has_a_critical_problem() {
 
 #[test]
 fn the_headline_counts_members_unless_the_quorum_is_lost() {
-    let member = |number: usize| -> Member {
-        let fields = json!({"name": format!("n{number}"), "addr": "10.0.0.3:7946", "instance": 17, "incarnation": 2,
-            "state": "dead", "verdict": "dead", "view": 5, "since": "1970-01-01T00:00:05.000Z", "zone": null,
-            "tags": {}, "voter": true, "self": false, "rtt_us": null});
-        serde_json::from_value(fields).expect("a member")
-    };
+    let member = |number| troubled(number, "dead", None);
     let one = of_members(&[member(3)], 12_000);
     assert_eq!(
         one[0].summary,
@@ -64,4 +59,70 @@ fn the_headline_counts_members_unless_the_quorum_is_lost() {
     assert_eq!(headline(&many[1..]), "An app is failing on 1 member");
     many.extend(found(&json!({"quorum": "lost"}), None).problems);
     assert_eq!(headline(&many), "Quorum lost");
+}
+
+fn troubled(number: usize, state: &str, loss_percent: Option<u8>) -> TroubledMember {
+    let loss =
+        loss_percent.map(|percent| json!({"percent": percent, "severe": false, "peers": ["peer"]}));
+    let fields = json!({"name": format!("n{number}"), "addr": "10.0.0.3:7946", "instance": 17, "incarnation": 2,
+        "state": state, "verdict": null, "view": 5, "since": "1970-01-01T00:00:05.000Z", "zone": null,
+        "tags": {}, "voter": true, "self": false, "rtt_us": null, "loss": loss});
+    TroubledMember {
+        report: serde_json::from_value(fields).expect("a member"),
+        is_rejoining: false,
+    }
+}
+
+#[test]
+fn a_half_broken_member_has_one_problem_in_every_state_and_its_peers_have_none() {
+    let loses = "n3 at 10.0.0.3:7946 loses packets (55% of its new connections fail)";
+    for (state, is_rejoining, what, rest) in [
+        ("alive", false, "members-degraded", ""),
+        ("suspect", false, "members-degraded", ""),
+        ("degraded", false, "members-degraded", ""),
+        (
+            "unreachable",
+            true,
+            "members-unreachable",
+            ", has been unreachable for 7.0 s",
+        ),
+        ("dead", false, "members-dead", ", has been dead for 7.0 s"),
+        (
+            "alive",
+            true,
+            "members-rejoining",
+            ", was declared dead, and awaits readmission",
+        ),
+    ] {
+        let mut member = troubled(3, state, Some(55));
+        member.is_rejoining = is_rejoining;
+        let [problem] = &of_members(&[member], 12_000)[..] else {
+            panic!("{state} is not exactly one problem");
+        };
+        assert_eq!(problem.what, what);
+        assert_eq!(problem.summary, format!("{loses}{rest}"));
+        assert!(problem.advice.ends_with(LOSS_ADVICE));
+        assert_eq!(problem.members, ["n3"]);
+    }
+}
+
+#[test]
+fn a_suspicion_is_a_problem_only_while_the_member_awaits_readmission() {
+    let mut members = [troubled(3, "suspect", None), troubled(4, "alive", None)];
+    assert_eq!(of_members(&members, 12_000), []);
+    members[0].is_rejoining = true;
+    assert_eq!(
+        headline(&of_members(&members, 12_000)),
+        "1 member rejoining"
+    );
+}
+
+#[test]
+fn an_unreachable_address_is_listed_before_its_consequences() {
+    let changes = json!({"address_unreachable": true, "quorum": "lost"});
+    let open = found(&changes, None);
+    assert_eq!(open.headline, "Other members cannot reach this agent");
+    let first = &open.problems[0];
+    assert!(first.summary.contains("127.0.0.1:7946"), "{first:?}");
+    assert!(first.advice.contains("NAT") && first.advice.contains("`advertise`"));
 }

@@ -33,8 +33,8 @@ use crate::http::Request;
 use crate::http::uri::{percent_encoded, query, target};
 use crate::shapes::{
     Apps, Attach, Coordinator, Downgrade, Ended, Evidence, Health, History, Join, Ledger,
-    LeftLedgers, Member, Members, OpenProblems, Recover, Reloaded, Removed, Rings, Rtt, Status,
-    StatusReport, TagList, WrittenLedger,
+    LeftLedgers, Member, MemberReport, MemberReports, Members, OpenProblems, Recover, Reloaded,
+    Removed, Rings, Rtt, Status, StatusReport, TagList, WrittenLedger,
 };
 use crate::transport::pending::Response;
 
@@ -190,6 +190,20 @@ pub fn version() -> Operation<'static, String> {
 /// assert_eq!(operation.request().target(), "/v1/members?at_least=7&timeout=4500ms");
 /// ```
 pub fn members(query: &str, timeout: Duration) -> Operation<'static, Members> {
+    Operation::new("GET", members_target(query, timeout), document)
+}
+
+/// Like [`members`], with the packet loss of each member.
+///
+/// ```
+/// let operation = muster_client::operations::member_reports("", std::time::Duration::ZERO);
+/// assert_eq!(operation.request().target(), "/v1/members");
+/// ```
+pub fn member_reports(query: &str, timeout: Duration) -> Operation<'static, MemberReports> {
+    Operation::new("GET", members_target(query, timeout), document)
+}
+
+fn members_target(query: &str, timeout: Duration) -> String {
     let has = |name: &str| {
         let mut names = query.split('&').filter_map(|pair| pair.split('=').next());
         names.any(|given| given == name)
@@ -199,7 +213,7 @@ pub fn members(query: &str, timeout: Duration) -> Operation<'static, Members> {
         true => format!("{query}&{}", timeout_parameter(timeout)),
         false => query.to_owned(),
     };
-    Operation::new("GET", target("/v1/members", &query), document)
+    target("/v1/members", &query)
 }
 
 /// `GET /v1/members/{name}`.
@@ -209,6 +223,16 @@ pub fn members(query: &str, timeout: Duration) -> Operation<'static, Members> {
 /// assert_eq!(operations::member("n3").request().target(), "/v1/members/n3");
 /// ```
 pub fn member(name: &str) -> Operation<'static, Member> {
+    Operation::new("GET", path("/v1/members/", name), document)
+}
+
+/// Like [`member`], with the member's packet loss.
+///
+/// ```
+/// # use muster_client::operations;
+/// assert_eq!(operations::member_report("n3").request().target(), "/v1/members/n3");
+/// ```
+pub fn member_report(name: &str) -> Operation<'static, MemberReport> {
     Operation::new("GET", path("/v1/members/", name), document)
 }
 

@@ -39,7 +39,8 @@ pub const RESET: &str = "reset";
 /// The `data` of an event. Hints (`member-suspect`, `member-unreachable`, `member-reachable`) are
 /// this agent's own opinion or the voters' early finding, and can be wrong. Verdicts (`member-up`,
 /// `member-dead`, `member-left`) are agreed, and are never retracted for that instance of the
-/// member. `member-degraded` is agreed, but not final.
+/// member. `member-degraded` reports the member's own measurement of its packet loss, and is not
+/// final.
 ///
 /// `GET /v1/events` returns these.
 ///
@@ -78,6 +79,7 @@ pub struct Event {
     /// The member that the event is about, in its state just after the event. For
     /// `coordinator-changed` it is the coordinator. For `quorum-lost` and `quorum-regained` it is
     /// the local member.
+    #[cfg_attr(feature = "schema", schemars(with = "super::MemberReport"))]
     pub member: Member,
     /// The fields that depend on the event's type. In JSON they are at the top level.
     #[serde(flatten)]
@@ -148,7 +150,8 @@ pub struct Details {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "schema", schemars(transform = schema::address))]
     pub addr: Option<SocketAddr>,
-    /// The evidence for the decision (`member-degraded`, and `member-dead` with cause `convicted`).
+    /// The evidence for the decision (`member-dead` with cause `convicted`, and a
+    /// `member-degraded` that a coordinator of release 0.6 has decided).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub grounds: Option<Grounds>,
     /// The view in which this member was removed (`self-removed` with cause `verdict`).
@@ -234,6 +237,7 @@ pub struct Reset {
     #[cfg_attr(feature = "schema", schemars(extend("enum" = ["other-origin", "too-old", "unknown"])))]
     pub reason: Word,
     /// All members, sorted by name.
+    #[cfg_attr(feature = "schema", schemars(with = "Vec<super::MemberReport>"))]
     pub members: Vec<Member>,
 }
 

@@ -235,6 +235,10 @@ pub struct HistoryRecord {
     /// For the same types: how long a silence usually lasts before the first suspicion.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unnoticed_ms: Option<u64>,
+    /// For a change of the state of a member that loses packets: the percentage of its new
+    /// connections that failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub loss_percent: Option<u8>,
     /// The evidence for a verdict.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub evidence: Option<Box<Case>>,

@@ -144,8 +144,8 @@ pub struct Endpoint {
     /// `passing`, `warning` or `failing`. A failing endpoint is not listed.
     pub health: Word,
     /// The reason for its health: `passing`, `warning`, `starting`, `check-failed`,
-    /// `reported-failing`, `draining`, `member-draining`, `member-unreachable` or `not-holder`.
-    /// More values may be added.
+    /// `reported-failing`, `draining`, `member-draining`, `member-degraded`, `member-unreachable`
+    /// or `not-holder`. More values may be added.
     pub reason: Word,
     /// The details from its check or from the app, which may be empty.
     pub note: String,

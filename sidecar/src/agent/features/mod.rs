@@ -13,6 +13,7 @@ mod latency;
 mod ledgers;
 mod lock_ledgers;
 mod locks;
+mod rejoining;
 mod services;
 mod shards;
 mod tags;

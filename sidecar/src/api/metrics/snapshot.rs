@@ -35,6 +35,7 @@ pub(super) struct Snapshot {
     pub(super) is_ready: bool,
     pub(super) is_stuck: bool,
     pub(super) health: u8,
+    pub(super) loss_percent: u8,
     /// The smoothed round-trip times to all measured members, in ascending order.
     pub(super) round_trips: Vec<Duration>,
     pub(super) buddies: usize,
@@ -142,6 +143,7 @@ impl Snapshot {
             is_ready: false,
             is_stuck: false,
             health: node.health(),
+            loss_percent: node.loss(me.name.as_str()).map_or(0, |loss| loss.percent),
             round_trips,
             buddies: buddies(node),
             links: links(node),

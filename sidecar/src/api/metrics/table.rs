@@ -147,6 +147,11 @@ static TABLE: &[Metric] = &[
         |s| whole(u64::from(s.health))
     ),
     metric!(
+        Gauge "muster_connection_failure_ratio"
+        "Share of this member's new connections that fail while it is degraded for packet loss; otherwise 0",
+        |s| Samples::One(f64::from(s.loss_percent) / 100.0)
+    ),
+    metric!(
         Gauge "muster_round_trips_measured"
         "Members whose round-trip time this agent has measured",
         |s| count(s.round_trips.len())

@@ -4,7 +4,7 @@ use std::time::SystemTime;
 
 use hyper::{Response, StatusCode};
 use muster_client::shapes::{OpenProblem, OpenProblems};
-use muster_swim::{MemberInfo, State, Time};
+use muster_swim::{MemberInfo, Node, State, Time};
 
 use super::handler::{Handler, Result, empty, json};
 use super::state::status;
@@ -13,6 +13,7 @@ use crate::api::body::ResponseBody;
 use crate::api::problem::{Kind, Problem};
 use crate::api::state::client_limits;
 use crate::api::state::readiness::why_not_ready;
+use crate::problems::TroubledMember;
 use crate::{history, problems, shapes};
 
 impl Handler {
@@ -69,10 +70,7 @@ pub(in crate::api) fn open_problems(
         all.extend(problems::of_unsupported(
             &node.unsupported_peers(clock.now()),
         ));
-        let troubled = not_alive.iter().filter(|of| {
-            !matches!(of.state, State::Alive | State::Left) && !shapes::is_removed(of, node)
-        });
-        let troubled: Vec<_> = troubled.map(|of| handle.describe_as_known(of)).collect();
+        let troubled = troubled_members(handle, node, not_alive);
         all.extend(problems::of_members(
             &troubled,
             history::millis_of(SystemTime::now()),
@@ -88,4 +86,21 @@ pub(in crate::api) fn open_problems(
         );
     }
     problems::list(all, is_complete)
+}
+
+/// The members that are expected to work, and may have a problem.
+fn troubled_members(handle: &Handle, node: &Node, not_alive: &[MemberInfo]) -> Vec<TroubledMember> {
+    let expected = not_alive.iter().filter(|member| {
+        !matches!(member.state, State::Alive | State::Left) && !shapes::is_removed(member, node)
+    });
+    let alive = handle.rejoining_members().into_iter().chain([node.me()]);
+    let alive: Vec<_> = alive
+        .filter(|member| member.state == State::Alive)
+        .collect();
+    let describe = |member: &MemberInfo| TroubledMember {
+        report: handle.describe_as_known(member),
+        // This agent's own wait is the problem `not-admitted`.
+        is_rejoining: !member.is_self && node.awaits_readmission(member.name.as_str()),
+    };
+    expected.chain(&alive).map(describe).collect()
 }

@@ -278,6 +278,7 @@ pub(super) fn status(
     let keys = node.keyring().into_iter().flat_map(|ring| ring.infos());
     let awaited: BTreeSet<_> = keys.flat_map(|key| node.key_kept_for(key.id)).collect();
     report.keys_kept_for = awaited.iter().map(ToString::to_string).collect();
+    report.address_unreachable = node.is_address_unreachable();
     report.draining = node.is_draining();
     report.draining_locks = node.is_draining_locks();
     if let Some(save) = store.and_then(|store| store.slow_save(Instant::now())) {

@@ -106,7 +106,8 @@ pub(super) fn attribute<'a>(
             .map(|(by, record)| incident_of(by, record).filter(is_absence))
             .collect();
         let accusers = accusers
-            .filter(|of| all[at].what == Type::Absence(Absence::Degraded) && !of.is_empty());
+            .filter(|of| all[at].what == Type::Absence(Absence::Degraded) && !of.is_empty())
+            .filter(|_| all[at].loss_percent().is_none());
         let agreed = all[at]
             .episodes
             .iter()

@@ -167,6 +167,12 @@ impl<'a> Draft<'a> {
         ) && self.episodes.iter().all(|of| of.agreed_at().is_none())
     }
 
+    /// The highest packet loss that its members have published.
+    fn loss_percent(&self) -> Option<u8> {
+        let records = self.episodes.iter().flat_map(Episode::records);
+        records.filter_map(|record| record.loss_percent).max()
+    }
+
     fn members(&self) -> BTreeSet<&'a str> {
         self.own.iter().map(|record| &*record.member).collect()
     }

@@ -135,6 +135,15 @@ fn describe_absence<'a>(
 ) -> &'a mut Sentence {
     let episodes = &draft.episodes;
     line.subject(draft);
+    let loss = draft.loss_percent();
+    if let Some(percent) = loss {
+        line.text(format!(
+            " lost packets (up to {percent}% of new connections failed)"
+        ));
+        if absence != Absence::Degraded {
+            line.text(",");
+        }
+    }
     match absence {
         Absence::Outage => {
             let longest = episodes.iter().filter_map(Episode::silence).max();
@@ -150,6 +159,7 @@ fn describe_absence<'a>(
         Absence::Removed => line.text(" removed by an operator"),
         Absence::Restarted => line.text(" restarted without leaving"),
         Absence::Left => line.text(" left"),
+        Absence::Degraded if loss.is_some() => &mut *line,
         Absence::Degraded => line.text(" reachable from only some members"),
         Absence::Recovered => line.text(" suspected"),
         Absence::Suspect | Absence::Unreachable => line.text(match draft.end {

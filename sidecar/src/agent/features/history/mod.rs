@@ -26,7 +26,7 @@ use crate::agent::handle::Handle;
 use crate::agent::recorder::own_report;
 use crate::history::{self, Kind, Millis, Query, format_time};
 use crate::settings::Settings;
-use crate::shapes::{self, Case, Evidence, Member};
+use crate::shapes::{self, Case, Evidence, MemberReport};
 
 /// How long a stopping agent waits for the disk.
 const CLOSE: Duration = Duration::from_millis(500);
@@ -54,7 +54,7 @@ impl Handle {
         if has_others && voters.iter().eq([&me.name]) {
             let mut record = own_report(Kind::MemberLeft, &me.name);
             (record.instance, record.zone) =
-                (Some(me.instance.0), self.describe_as_known(&me).zone);
+                (Some(me.instance.0), self.describe_as_known(&me).member.zone);
             self.recorder().add(&record);
         }
     }
@@ -130,7 +130,7 @@ impl Handle {
 
     /// Converts an entry of the member table. The table dates a death from when this agent learned
     /// of it, which may be its own start.
-    pub(crate) fn describe_member(&self, info: &MemberInfo) -> Member {
+    pub(crate) fn describe_member(&self, info: &MemberInfo) -> MemberReport {
         if info.state == State::Dead && self.time_of_death(info).is_none() {
             self.look_up_deaths();
         }
@@ -138,13 +138,15 @@ impl Handle {
     }
 
     /// The same without fetching the record of a death that this agent has not seen.
-    pub(crate) fn describe_as_known(&self, info: &MemberInfo) -> Member {
+    pub(crate) fn describe_as_known(&self, info: &MemberInfo) -> MemberReport {
         let mut member = shapes::member(info, self.clock());
         let died = (info.state == State::Dead).then(|| self.time_of_death(info));
         if let Some(died) = died.flatten() {
             member.since = member.since.min(format_time(died));
         }
-        member
+        let mut report = MemberReport::from(member);
+        report.loss = self.read(|node| shapes::loss(info, node));
+        report
     }
 
     /// Completes the evidence against a member with the stored cases, which have their real times.

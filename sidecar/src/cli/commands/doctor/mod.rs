@@ -37,7 +37,7 @@ use crate::cli::output::{Format, print_json, print_lines};
 use crate::cli::support::own_address::OwnAddress;
 use crate::cli::{Failure, OutputArgs};
 use crate::settings::{self, Flags, Settings};
-use crate::shapes::{Member, Rings, StatusReport};
+use crate::shapes::{Loss, Member, Rings, StatusReport};
 
 const EXPLANATION: &str = "\
 Run this on the agent's host, or in its container, as root or as the agent's user. Traffic from a
@@ -81,6 +81,8 @@ struct Agent {
     rings: Rings,
     /// The members that it considers alive, including itself.
     alive: Vec<Member>,
+    /// Its own packet loss.
+    loss: Option<Loss>,
     problems: muster_client::shapes::OpenProblems,
     /// The error from `GET /readyz`, if the agent is not ready.
     unready: Option<String>,
@@ -155,6 +157,7 @@ fn ask(socket: Option<&Path>) -> Result<Agent, Error> {
         Ok(Agent {
             locks,
             latency,
+            loss: client.member_report(&report.status.name).await?.loss,
             report,
             rings: client.ring().await?,
             alive: client.members(&[("state", "alive")]).await?.members,
@@ -174,6 +177,7 @@ fn of_agent(agent: &Agent, config: Option<&Path>) -> Vec<Finding> {
     let buddies = buddies(&agent.rings, agent.latency.longest());
     let unheard = buddies.iter().any(|finding| finding.grade == Grade::Fail);
     let mut findings = vec![agent::answers(status, &agent.socket.display().to_string())];
+    findings.extend(agent.loss.as_ref().map(problems::own_loss));
     findings.extend(problems::check(&agent.problems, &agent.report));
     let zoned = agent
         .alive

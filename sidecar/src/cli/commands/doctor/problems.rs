@@ -7,7 +7,8 @@ use muster_client::{AsyncClient, Error};
 
 use super::finding::Finding;
 use crate::cli::commands::status::FaultTolerance;
-use crate::shapes::StatusReport;
+use crate::problems::TroubledMember;
+use crate::shapes::{Loss, StatusReport};
 use crate::{history, problems};
 
 /// An earlier release has no such list, so the same rules are applied to what it reports.
@@ -19,11 +20,14 @@ pub(super) async fn fetch(
     if let Ok(open) = client.problems().await {
         return Ok(open);
     }
-    let mut gone = client
-        .members(&[("state", "unreachable,dead")])
-        .await?
-        .members;
-    gone.retain(|member| !report.removed.contains(&member.name));
+    let gone = client.members(&[("state", "unreachable,dead")]).await?;
+    let gone: Vec<_> = (gone.members.into_iter())
+        .filter(|member| !report.removed.contains(&member.name))
+        .map(|member| TroubledMember {
+            report: member.into(),
+            is_rejoining: false,
+        })
+        .collect();
     let mut all = problems::of_agent(report, unready);
     all.extend(problems::of_members(
         &gone,
@@ -44,6 +48,7 @@ pub(super) fn check(open: &OpenProblems, report: &StatusReport) -> Vec<Finding> 
         format!("{}; {of}{hint}", status.voters.join(", "))
     });
     let checks = [
+        ("address", None),
         ("cluster", Some(problems::describe_membership(report))),
         ("voters", voters),
         // An agent that is still waiting to join does not know which members are missing.
@@ -68,7 +73,7 @@ pub(super) fn check(open: &OpenProblems, report: &StatusReport) -> Vec<Finding> 
             .filter(|of| check_of(of, &status.name) == Some(check));
         let before = findings.len();
         findings.extend(
-            own.map(|of| match check == "cluster" && of.severity == "critical" {
+            own.map(|of| match check != "work" && of.severity == "critical" {
                 true => Finding::fail(check, &of.summary, &of.advice),
                 false => Finding::warn(check, &of.summary, &of.advice),
             }),
@@ -82,11 +87,21 @@ pub(super) fn check(open: &OpenProblems, report: &StatusReport) -> Vec<Finding> 
     findings
 }
 
+/// This member's own packet loss.
+pub(super) fn own_loss(loss: &Loss) -> Finding {
+    let mut found = format!("this member {}", problems::describe_loss(loss));
+    if !loss.peers.is_empty() {
+        found = format!("{found}, most often to {}", loss.peers.join(", "));
+    }
+    Finding::fail("loss", found, problems::LOSS_ADVICE)
+}
+
 /// `None` if a check of this host says more about it.
 fn check_of(problem: &OpenProblem, me: &str) -> Option<&'static str> {
     match &*problem.what {
         "storage-failed" | "timing-retained" => None,
-        "app-failing" if problem.members == [me] => None,
+        "app-failing" | "members-degraded" if problem.members == [me] => None,
+        "address-unreachable" => Some("address"),
         "quorum-lost"
         | "cannot-join"
         | "forming"

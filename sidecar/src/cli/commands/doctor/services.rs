@@ -57,6 +57,9 @@ pub(super) fn check(report: &StatusReport, all: &Result<Services, Error>) -> Vec
                 "if it should serve, run `muster drain --off --app {}`",
                 messages::shell_quote(&endpoint.app)
             ),
+            "member-degraded" => {
+                "it is listed again once this member stops losing packets".to_owned()
+            }
             "check-failed" if endpoint.port != 0 => {
                 format!(
                     "check that it runs, and that it listens on {}; then see its log",

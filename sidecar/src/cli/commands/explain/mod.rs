@@ -8,13 +8,15 @@ use std::time::{Duration, SystemTime};
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use muster_client::{AsyncClient, Error, operations};
+use serde::Serialize;
 
 use super::shards::{self, ShardName};
 use super::{history, locks};
 use crate::cli::output::table::{Cell, Style, Table, Tone, printable};
 use crate::cli::output::{Format, ago, print_json, print_lines, tone_of};
 use crate::cli::{Failure, OutputArgs};
-use crate::shapes::{Case, Evidence, Hearing, Member, Status, Suspicion, Testimony};
+use crate::problems::describe_loss;
+use crate::shapes::{Case, Evidence, Hearing, Loss, Member, Status, Suspicion, Testimony};
 
 const EXAMPLES: &str = "\
 Times are in UTC. Each report has the time at which the coordinator received it, converted to the
@@ -47,6 +49,15 @@ pub(crate) struct ExplainArgs {
     output: OutputArgs,
 }
 
+/// The JSON output for a member.
+#[derive(Serialize)]
+struct Explanation {
+    #[serde(flatten)]
+    evidence: Evidence,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    loss: Option<Loss>,
+}
+
 pub(crate) async fn run(client: &AsyncClient, args: &ExplainArgs) -> Result<(), Failure> {
     if let Some(shard) = &args.shard {
         return shards::explain(client, shard, args.output.output).await;
@@ -57,8 +68,8 @@ pub(crate) async fn run(client: &AsyncClient, args: &ExplainArgs) -> Result<(), 
     };
     // This comes first, because it makes the agent fetch the evidence that it lacks.
     let incidents = history::latest(client, ("member", name)).await;
-    let (evidence, member) = match client.evidence(name).await {
-        Ok(evidence) => (evidence, client.member(name).await.ok()),
+    let (evidence, report) = match client.evidence(name).await {
+        Ok(evidence) => (evidence, client.member_report(name).await.ok()),
         // A known member without evidence is a valid result. An unknown member is an error.
         Err(Error::Refused(problem)) if problem.word() == "no-evidence" => {
             let nothing = Evidence {
@@ -67,12 +78,13 @@ pub(crate) async fn run(client: &AsyncClient, args: &ExplainArgs) -> Result<(), 
                 hearing: None,
                 cases: Vec::new(),
             };
-            (nothing, Some(client.member(name).await?))
+            (nothing, Some(client.member_report(name).await?))
         }
         Err(error) => return Err(error.into()),
     };
+    let (member, loss) = report.map_or((None, None), |report| (Some(report.member), report.loss));
     match args.output.output {
-        Format::Json => print_json(&evidence),
+        Format::Json => print_json(&Explanation { evidence, loss }),
         Format::Table => {
             let (now, style) = (SystemTime::now(), Style::of_stdout());
             let mut lines = evidence_lines(&evidence, member.as_ref(), now, style);
@@ -96,7 +108,10 @@ pub(crate) async fn run(client: &AsyncClient, args: &ExplainArgs) -> Result<(), 
                 let end = lines.iter().position(String::is_empty);
                 lines.insert(end.unwrap_or(lines.len()), line);
             }
-            if open_case(&evidence).is_none() && evidence.cases.is_empty() {
+            if let Some(loss) = &loss {
+                let end = lines.iter().position(String::is_empty);
+                lines.insert(end.unwrap_or(lines.len()), loss_line(loss));
+            } else if open_case(&evidence).is_none() && evidence.cases.is_empty() {
                 let status = client.ask(&operations::status()).await?;
                 lines.push(why_no_case(member.as_ref(), &status));
             }
@@ -127,6 +142,21 @@ fn evidence_lines(
         lines.extend(case_lines(&name, case, now, style));
     }
     lines
+}
+
+fn loss_line(loss: &Loss) -> String {
+    let peers = match loss.peers.is_empty() {
+        true => String::new(),
+        false => format!(", most often to {}", printable(&loss.peers.join(", "))),
+    };
+    let work = match loss.severe {
+        true => "traffic, shards and locks",
+        false => "traffic and shards",
+    };
+    format!(
+        "It {}{peers}. Better members take over its {work} where they can.",
+        describe_loss(loss)
+    )
 }
 
 const UNSEEN: &str =

@@ -1,8 +1,8 @@
 use std::time::{Duration, SystemTime};
 
-use super::{TOO_FEW_OBSERVERS, evidence_lines, why_no_case};
+use super::{TOO_FEW_OBSERVERS, evidence_lines, loss_line, why_no_case};
 use crate::cli::output::table::Style;
-use crate::shapes::{Evidence, Member, Status};
+use crate::shapes::{Evidence, Loss, Member, Status};
 
 fn now() -> SystemTime {
     humantime::parse_rfc3339("2026-01-02T03:07:17.678Z").expect("a time")
@@ -269,4 +269,19 @@ fn terminal_output_is_coloured_and_fits_the_width() {
         .find(|line| line.contains("accuser"))
         .expect("a row");
     assert!(row.contains('…'), "{row}");
+}
+
+#[test]
+fn a_loss_is_shown_with_its_peers_and_its_effect() {
+    let mut loss = Loss::default();
+    loss.percent = 45;
+    assert_eq!(
+        loss_line(&loss),
+        "It loses packets (45% of its new connections fail). Better members take over its traffic \
+         and shards where they can."
+    );
+    (loss.severe, loss.peers) = (true, vec!["n1".to_owned(), "n2".to_owned()]);
+    let line = loss_line(&loss);
+    assert!(line.contains("fail), most often to n1, n2. "), "{line}");
+    assert!(line.contains("shards and locks"), "{line}");
 }

@@ -279,7 +279,7 @@ fn lines(message: &Message, style: Style) -> Vec<String> {
     } else if let Ok(shards) = serde_json::from_str::<ShardEvent>(&message.data) {
         return vec![event_line(&shards.event, &shard_details(&shards), style)];
     } else if let Ok(event) = serde_json::from_str::<Event>(&message.data) {
-        return vec![event_line(&event, "", style)];
+        return vec![event_line(&event, &loss_details(&message.data), style)];
     }
     // An event from a later release may have no member. Print it raw instead of dropping it.
     vec![format!(
@@ -287,6 +287,13 @@ fn lines(message: &Message, style: Style) -> Vec<String> {
         printable(&message.event),
         printable(&message.data)
     )]
+}
+
+/// An [`Event`] lacks the loss of its member.
+fn loss_details(data: &str) -> String {
+    let event: serde_json::Value = serde_json::from_str(data).unwrap_or_default();
+    let percent = event["member"]["loss"]["percent"].as_u64();
+    percent.map_or(String::new(), |percent| format!(" loss_percent={percent}"))
 }
 
 fn shard_details(event: &ShardEvent) -> String {

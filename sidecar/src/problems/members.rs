@@ -1,0 +1,131 @@
+//! The problems that the table of members shows.
+//!
+//! They name only the faulty members. The peers and accusers of a member are healthy, and appear in
+//! `muster explain`.
+
+use muster_client::shapes::OpenProblem;
+
+use super::{MEMBERS, problem};
+use crate::history::{Millis, Sentence, duration, parse_time};
+use crate::shapes::{Loss, MemberReport};
+
+/// The most members that a summary describes.
+const DESCRIBED: usize = 4;
+
+pub(crate) const LOSS_ADVICE: &str = "check its network card, cable, bond and switch port (`ip -s \
+                                      link`), and the firewalls between it and its peers";
+
+/// A member that may have a problem. It has not left, and no operator has removed it.
+pub(crate) struct TroubledMember {
+    pub(crate) report: MemberReport,
+    /// It was removed, and awaits readmission.
+    pub(crate) is_rejoining: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Trouble {
+    Dead,
+    Unreachable,
+    Rejoining,
+    Degraded,
+}
+
+impl Trouble {
+    fn as_str(self) -> &'static str {
+        match self {
+            Trouble::Dead => "dead",
+            Trouble::Unreachable => "unreachable",
+            Trouble::Rejoining => "rejoining",
+            Trouble::Degraded => "degraded",
+        }
+    }
+}
+
+/// `loses packets (75% of its new connections fail)`.
+pub(crate) fn describe_loss(loss: &Loss) -> String {
+    let percent = loss.percent;
+    format!("loses packets ({percent}% of its new connections fail)")
+}
+
+pub(crate) fn of_members(troubled: &[TroubledMember], now: Millis) -> Vec<OpenProblem> {
+    let of_trouble = |trouble: Trouble| {
+        let own = troubled
+            .iter()
+            .filter(|member| member.trouble() == Some(trouble));
+        let own: Vec<&MemberReport> = own.map(|member| &member.report).collect();
+        let advice = advice(trouble, own.first()?);
+        let mut sentence = Sentence::default();
+        for (at, report) in own.iter().take(DESCRIBED).enumerate() {
+            sentence
+                .text(if at > 0 { ", " } else { "" })
+                .name("member", Some(&report.member.name))
+                .text(format!(" at {} ", report.member.addr))
+                .text(describe(trouble, report, now));
+        }
+        if own.len() > DESCRIBED {
+            sentence.text(format!(", and {} more", own.len() - DESCRIBED));
+        }
+        let what = format!("members-{}", trouble.as_str());
+        let mut problem = problem(&what, None, sentence, advice);
+        let members = || own.iter().map(|report| &report.member);
+        let names = members().map(|member| member.name.clone());
+        problem.members = names.take(MEMBERS).collect();
+        problem.count = own.len() as u64;
+        // For a member in another state, `since` is not the start of this problem.
+        let dated = members().filter(|member| member.state == trouble.as_str());
+        problem.since = dated.map(|member| member.since.clone()).min();
+        Some(problem)
+    };
+    let all = [
+        Trouble::Dead,
+        Trouble::Unreachable,
+        Trouble::Rejoining,
+        Trouble::Degraded,
+    ];
+    all.into_iter().filter_map(of_trouble).collect()
+}
+
+impl TroubledMember {
+    /// A half-broken host passes through all states, and must have a problem in each.
+    fn trouble(&self) -> Option<Trouble> {
+        match &*self.report.member.state {
+            "dead" => Some(Trouble::Dead),
+            "unreachable" => Some(Trouble::Unreachable),
+            _ if self.is_rejoining => Some(Trouble::Rejoining),
+            "degraded" => Some(Trouble::Degraded),
+            _ => self.report.loss.as_ref().map(|_| Trouble::Degraded),
+        }
+    }
+}
+
+fn describe(trouble: Trouble, report: &MemberReport, now: Millis) -> String {
+    let state = match trouble {
+        Trouble::Rejoining => "was declared dead, and awaits readmission".to_owned(),
+        Trouble::Dead | Trouble::Unreachable | Trouble::Degraded => {
+            let since = parse_time(&report.member.since).unwrap_or(now);
+            let time = duration(now.saturating_sub(since));
+            format!("has been {} for {time}", trouble.as_str())
+        }
+    };
+    match &report.loss {
+        Some(loss) if trouble == Trouble::Degraded => describe_loss(loss),
+        Some(loss) => format!("{}, {state}", describe_loss(loss)),
+        None => state,
+    }
+}
+
+fn advice(trouble: Trouble, first: &MemberReport) -> String {
+    let action = match trouble {
+        _ if first.loss.is_some() => LOSS_ADVICE,
+        Trouble::Rejoining => {
+            "it is readmitted once it has been reachable for 5 s, or for up to 5 minutes after \
+             repeated removals. If that does not happen, its link may be flapping and losing \
+             packets: run `muster doctor` there"
+        }
+        Trouble::Dead | Trouble::Unreachable | Trouble::Degraded => {
+            "check that its host and its agent are running, and run `muster doctor` there. If it \
+             will not return, run `muster remove`"
+        }
+    };
+    format!("`muster explain {}` shows why; {action}", first.member.name)
+}
