@@ -90,6 +90,7 @@ function whyNoCase(member, { quorum, coordinator, name }) {
   const isGone = member?.state === "unreachable";
   const known = "This agent has no evidence against it";
   if (member?.state === "alive") return `It is not suspected. ${known}.`;
+  if (member?.state === "degraded" && member.loss) return "It has measured its own packet loss.";
   if (isGone && quorum === "lost") return "No verdict: quorum is lost.";
   if (coordinator !== null && coordinator === member?.name) {
     const election = "they elect a new coordinator, which decides the case";

@@ -21,6 +21,7 @@ import {
   card,
   code,
   facts,
+  joined,
   loaded,
   memberLink,
   nameLink,
@@ -85,16 +86,24 @@ export function memberView({ name }, status) {
  * @param {Status} status
  */
 function identity(member, status) {
-  // No event reports a change of the round-trip time.
+  // No event reports a change of the round-trip time or of the loss.
   /** @type {Resource<Member>} */
   const { data, isStale } = resource(`members/${encodeURIComponent(member.name)}`);
   const rtt = !isStale && member.state === "alive" && data?.rtt_us;
+  const { loss } = data && !isStale ? data : member;
   const measure = href("latency", "", { member: member.name });
   const content = facts([
     ["Address", member.addr],
     ["Zone", member.zone ? text(member.zone) : quiet("none")],
     ["Role", [roleOf(member, status) || "member", member.name === status.name && ", this agent"]],
     ["Instance", String(member.instance)],
+    [
+      "Packet loss",
+      loss && [
+        `${loss.percent}% of its new connections fail`,
+        loss.peers.length > 0 && [", most often to ", joined(loss.peers.map(memberLink))],
+      ],
+    ],
     [
       "Round-trip time",
       member.state === "alive" && [

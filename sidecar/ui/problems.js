@@ -20,6 +20,7 @@ export const REASONS = new Map([
   ["reported-failing", "It reports a failure"],
   ["draining", "It is drained"],
   ["member-draining", "Its member is drained"],
+  ["member-degraded", "Its member loses packets"],
   ["member-unreachable", "Its member is unreachable"],
   ["not-holder", "It does not hold its lock"],
 ]);

@@ -50,6 +50,7 @@
  * @property {Record<string, string>} tags
  * @property {Record<string, App>} apps
  * @property {number | null} rtt_us
+ * @property {{ percent: number, peers: string[] }} [loss]
  */
 
 /**

@@ -70,6 +70,17 @@ test("the simulation follows the API's schemas", LIMIT, async (context) => {
   for (const event of simulation.events) check("Event", event);
 });
 
+browserTest("a member's packet loss is shown, and follows the agent's figure", async (session) => {
+  const server = session.own(await startSimulated((await real()).first, 50));
+  const [peer, member] = server.simulation.members;
+  member.state = "degraded";
+  member.loss = { percent: 45, severe: false, peers: [peer.name] };
+  const page = await session.open(server, `members/${member.name}`);
+  await shows(page.locator("main"), new RegExp(`45% of its new .* most often to ${peer.name}`));
+  member.loss.percent = 80;
+  await shows(page.locator("main"), /80% of its new connections fail/);
+});
+
 browserTest("5,000 members and bursts of events stay responsive", async (session) => {
   const server = session.own(await startSimulated((await real()).first, 5000));
   const { simulation } = server;

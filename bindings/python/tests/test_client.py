@@ -43,6 +43,13 @@ def test_members_tags_and_the_coordinator(sidecar: Any) -> None:
     assert client.request("PUT", "/v1/tags/a%20b", "x", content_type="text/plain") is None
 
 
+def test_a_member_has_its_packet_loss(sidecar: Any) -> None:
+    me = sidecar.client().member("n1")
+    assert me.loss is None
+    lossy = muster.model.member_of({**me.raw, "loss": {"percent": 70, "severe": True, "peers": ["n2"]}})
+    assert lossy.loss == muster.Loss(70, True, ("n2",))
+
+
 def test_a_rejection_has_a_stable_error_code(sidecar: Any) -> None:
     with pytest.raises(muster.Refused, match="nobody") as caught:
         sidecar.client().member("nobody")

@@ -138,6 +138,18 @@ class ShardState(_Word):
 
 
 @dataclass(frozen=True)
+class Loss:
+    """The packet loss of a member, which it has measured with new TCP connections."""
+
+    #: The percentage of its new connections that fail.
+    percent: int
+    #: Whether so many fail that its locks move to other members.
+    severe: bool
+    #: Up to four members to which its connections fail most often.
+    peers: Tuple[str, ...]
+
+
+@dataclass(frozen=True)
 class Member:
     """A member, as the local agent sees it."""
 
@@ -156,6 +168,12 @@ class Member:
     rtt_us: Optional[int]
     apps: Mapping[str, Json] = field(repr=False, hash=False)
     raw: Json = field(repr=False, compare=False)
+
+    @property
+    def loss(self) -> Optional[Loss]:
+        """The member's packet loss, while it loses far more packets than its peers."""
+        loss = self.raw.get("loss")
+        return Loss(loss["percent"], loss["severe"], tuple(loss["peers"])) if loss else None
 
 
 @dataclass(frozen=True)
@@ -583,7 +601,8 @@ class Endpoint:
     zone: Optional[str]
     health: Health
     #: ``passing``, ``warning``, ``starting``, ``check-failed``, ``reported-failing``, ``draining``,
-    #: ``member-draining``, ``member-unreachable`` or ``not-holder``. More values may be added.
+    #: ``member-draining``, ``member-degraded``, ``member-unreachable`` or ``not-holder``. More
+    #: values may be added.
     reason: str
     #: The details from the check or from the app, which may be empty.
     note: str
