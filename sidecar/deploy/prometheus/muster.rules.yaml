@@ -37,14 +37,15 @@ groups:
           description: "Find it with `muster members --state dead`, and the cause with `muster explain NAME`. Then restart it, or run `muster remove NAME` if it will not return."
           manual: docs/events.md#why-was-it-removed
 
+      # A member that loses packets is often suspect instead of degraded, but its own figure stays.
       - alert: MusterDegraded
-        expr: max by (job) (muster_members{state="degraded"}) > 0
+        expr: max by (job) (muster_members{state="degraded"} or muster_connection_failure_ratio) > 0
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "A member of {{ $labels.job }} is reachable from some members but not from others"
-          description: "Find it with `muster members --state degraded`, and run `muster doctor` on its host. A firewall is a common cause."
-          manual: docs/operating.md#troubleshooting-with-muster-doctor
+          summary: "A member of {{ $labels.job }} loses packets"
+          description: "Find it with `muster problems`, and check its network card, cable and firewall. `muster explain NAME` shows to which members its connections fail."
+          manual: docs/events.md#degraded-members
 
       - alert: MusterDown
         expr: up{job="muster"} == 0 or muster_stuck == 1

@@ -64,6 +64,17 @@ tests:
           - { labels: '{alertname="MusterStranger", instance="db9"}', value: 1 }
           - { labels: '{alertname="MusterStranger", instance="db10"}', value: 1 }
 
+  - name: packet loss raises an alert although its member is suspect at times
+    interval: 15s
+    input_series:
+      - { series: 'muster_members{job="muster", instance="db1", state="degraded"}', values: "1 0 1 0 1 0 1 0 1" }
+      - { series: 'muster_connection_failure_ratio{job="muster", instance="db2"}', values: "0.5x8" }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 105s
+        exp_samples:
+          - { labels: '{alertname="MusterDegraded"}', value: 1 }
+
   - name: a voter that is down raises an alert only while nobody replaces it
     interval: 15s
     input_series:
