@@ -60,7 +60,8 @@ class Consul(Cluster):
             "disable_update_check": True,
             **({"server": True, "bootstrap_expect": 3} if host in self.hosts[:3] else {}),
         }
-        host.start("agent", "consul", "agent", f"-config-file={host.write('consul.json', json.dumps(settings))}")
+        path = host.write("consul.json", json.dumps(settings))
+        host.start("agent", "consul", "agent", f"-config-file={path}", *self.flags)
 
 
 class Muster(Cluster):

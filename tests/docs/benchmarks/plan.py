@@ -68,6 +68,7 @@ def measurements(smoke: bool) -> list[Measurement]:
     crash = "<(sed s/crash-host/crash/ sidecar/examples/scenarios/rack.toml)"
     return [
         Measurement("outages", 1100, [["tests/bench/outages" + " --members 4 --outages 1 --failures 3" * smoke]]),
+        Measurement("half-broken", 240, [["tests/bench/half-broken" + " --seconds 10" * smoke]]),
         Measurement("slow-links", 430, [[f"{ONE_RELEASE} tests/bench/slow-links --parts slow" + " --smoke" * smoke]]),
         Measurement("slow-disks", 260, [["tests/bench/busy-hosts --parts disks" + " --smoke" * smoke]]),
         Measurement("cron", 720, [[f"{ONE_RELEASE} tests/bench/busy-hosts --parts cron" + " --smoke" * smoke]]),

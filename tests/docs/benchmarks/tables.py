@@ -97,6 +97,23 @@ def effects(results: Results) -> str:
     return table(["System", *figures.values()], zip(SYSTEMS.values(), *columns))
 
 
+def half_broken(results: Results) -> str:
+    labels = {"loss-50": "50% loss", "loss-80": "80% loss", "flapping": "Flapping link"}
+
+    def rows(fault: str) -> Iterable[Sequence[str]]:
+        times = [with_ranges(column(results, f"{fault} {figure}")) for figure in ("unlisted", "stays unlisted")]
+        failed, changes = (column(results, f"{fault} {figure}") for figure in ("failed percent", "changes"))
+        for system, *cells, percents, counts in zip(SYSTEMS.values(), *times, failed, changes):
+            if percents:
+                cells = [cell.replace(number(math.inf), "never") for cell in cells]
+                yield [labels[fault], system, *cells, f"{median(percents):.1f}%", f"{median(counts):g}"]
+
+    header = ["Fault", "System", "First unlisted", "Stays unlisted from", "Failed requests", "List changes"]
+    load = max(map(int, re.findall(r"CPUs were (\d+)% busy", results.text)))
+    note = f"The machine's CPUs were up to {load}% busy."
+    return f"{note}\n\n{table(header, (row for fault in labels for row in rows(fault)))}"
+
+
 def faults(results: Results) -> str:
     rows = {
         "LossDead": "25% of UDP is lost: false deaths",
@@ -288,6 +305,7 @@ TABLES: dict[str, tuple[Callable[..., str], str]] = {
     "best-peers": (best_peers, "services failover slow-links"),
     "outages": (outages, "outages"),
     "effects": (effects, "outages"),
+    "half-broken": (half_broken, "half-broken"),
     "slow-links": (lambda results: first_table("tests/bench/slow-links", results), "slow-links"),
     "slow-disks": (lambda results: first_table("tests/bench/busy-hosts", results), "slow-disks"),
     "cron": (lambda results: first_table("tests/bench/busy-hosts", results), "cron"),
