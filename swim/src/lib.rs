@@ -114,8 +114,8 @@ pub use history::{
 };
 pub use members::{
     App, AppError, AppHealth, AppState, Apps, Attachment, Ending, EndpointState, Incarnation,
-    Instance, Name, NameError, Record, Service, ServiceDetails, ServiceError, Statement, Status,
-    TagError, Tags,
+    Instance, Loss, Name, NameError, Record, Service, ServiceDetails, ServiceError, Statement,
+    Status, TagError, Tags,
 };
 pub use node::{
     Action, AgreedSetting, Agreement, Answer, AskError, Awaited, CaseFile, ClusterVersion,

@@ -44,6 +44,10 @@ pub(crate) enum Role {
     Inbound,
     /// The stream probe of the round with this number.
     Probe(u32),
+    /// A sample of this member's loss. It is closed as soon as it is connected.
+    Sample,
+    /// Checks whether a host is up, and is closed in the same way.
+    HostCheck,
     /// To a seed, until the pull begins.
     Seed,
     /// Checks whether the member that has this node's name answers.

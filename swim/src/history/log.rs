@@ -35,7 +35,7 @@ pub(crate) struct History {
 pub(crate) enum Impairment {
     /// No observer reaches it.
     Unreachable,
-    /// Some observers reach it, and others do not.
+    /// Some observers reach it, and others do not. Only the previous release commits this.
     Disputed,
 }
 
@@ -46,13 +46,6 @@ impl Impairment {
             Reason::Disputed | Reason::DegradedTooLong | Reason::Operator { .. } => {
                 Impairment::Disputed
             }
-        }
-    }
-
-    pub(crate) fn reason(self) -> Reason {
-        match self {
-            Impairment::Unreachable => Reason::Unreached,
-            Impairment::Disputed => Reason::Disputed,
         }
     }
 }

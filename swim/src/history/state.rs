@@ -20,9 +20,11 @@ const DISMISSED: Field<Name> = Field::new(4);
 pub(super) const DISMISSALS: Field<Vec<u8>> = Field::new(5);
 const RESERVED_SLOTS: Field<ReservedSlots> = Field::new(6);
 const TABLE: Field<Revision> = Field::new(7);
+/// Only in a cut.
+const GONE_HOSTS: Field<Vec<ShortName>> = Field::new(8);
 
 /// The fields from this number on belong to later releases.
-const FIRST_UNKNOWN: u8 = 8;
+const FIRST_UNKNOWN: u8 = 9;
 
 /// The room that the known fields leave in a roster.
 const UNKNOWN_BYTES: usize = limits::FIELDS_BYTES - 256;
@@ -161,6 +163,8 @@ pub(crate) struct StateUpdate {
     pub(crate) table: Option<Revision>,
     /// An operator has removed this member, so it is not expected back.
     pub(crate) dismissed: Option<Name>,
+    /// The hosts of these stopped members are silent, so their endpoints are retained no longer.
+    pub(crate) gone_hosts: Option<Vec<ShortName>>,
 }
 
 impl StateUpdate {
@@ -171,6 +175,7 @@ impl StateUpdate {
             .with(SILENT_VOTERS, self.silent_voters.as_ref())
             .with(TABLE, self.table.as_ref())
             .with(DISMISSED, self.dismissed.as_ref())
+            .with(GONE_HOSTS, self.gone_hosts.as_ref())
             .with(RESERVED_SLOTS, self.reserved_slots.as_ref())
     }
 }
@@ -182,6 +187,10 @@ impl super::Cut {
             fields: update.fields(),
             ..super::Cut::default()
         }
+    }
+
+    pub(crate) fn gone_hosts(&self) -> Option<Vec<ShortName>> {
+        self.fields.get(GONE_HOSTS)
     }
 
     /// The cluster version from the next view on, if a field changes it.

@@ -4,6 +4,7 @@ mod addresses;
 mod apps;
 mod column;
 mod digest;
+mod loss;
 mod manifest;
 mod migrations;
 mod name;
@@ -26,6 +27,7 @@ pub use apps::{App, AppError, AppHealth, AppState, Apps, Attachment, Ending};
 pub(crate) use apps::{AppChange, check_note};
 #[cfg(test)]
 pub(crate) use digest::bucket;
+pub use loss::Loss;
 pub use manifest::EndpointState;
 pub(crate) use manifest::{Contents, Manifest, Slot, SlotState, Summary};
 pub use name::{Name, NameError};

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use super::{Instance, Profile, Summary, Tags};
+use super::{Instance, Loss, Profile, Summary, Tags};
 use crate::base::{Field, Fields};
 
 pub(super) const PROFILE: Field<Profile> = Field::new(1);
@@ -12,6 +12,8 @@ pub(super) const SUMMARY: Field<Summary> = Field::new(2);
 const DEPARTURE: Field<Instance> = Field::new(3);
 /// The member is stopping, but has not sent its leave message yet (design: Voters).
 const STOPPING: Field<bool> = Field::new(4);
+/// The member is degraded (design: Half-broken hosts).
+const LOSS: Field<Loss> = Field::new(5);
 
 /// All fields as their member encoded them, and the values of those that this release knows.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -19,6 +21,7 @@ pub(super) struct RecordFields {
     encoded: Fields,
     profile: Option<Profile>,
     summary: Option<Summary>,
+    loss: Option<Box<Loss>>,
 }
 
 impl Tags {
@@ -32,6 +35,10 @@ impl Tags {
 
     pub(crate) fn summary(&self) -> Option<&Summary> {
         self.fields.as_ref()?.summary.as_ref()
+    }
+
+    pub(crate) fn loss(&self) -> Option<&Loss> {
+        self.fields.as_ref()?.loss.as_deref()
     }
 
     pub(crate) fn departure(&self) -> Option<Instance> {
@@ -48,6 +55,7 @@ impl Tags {
             Arc::new(RecordFields {
                 profile: encoded.get(PROFILE),
                 summary: encoded.get(SUMMARY),
+                loss: encoded.get(LOSS).map(Box::new),
                 encoded,
             })
         });
@@ -68,6 +76,10 @@ impl Tags {
                 .unwrap_or(&Fields::default())
                 .with(SUMMARY, summary),
         )
+    }
+
+    pub(crate) fn with_loss(&self, loss: Option<&Loss>) -> Tags {
+        self.with_fields(self.fields().unwrap_or(&Fields::default()).with(LOSS, loss))
     }
 
     pub(crate) fn with_departure(&self, departure: Option<&Instance>) -> Tags {

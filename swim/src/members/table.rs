@@ -132,7 +132,13 @@ impl Member {
 
     /// Its state according to gossip alone, without any verdict.
     pub(crate) fn state(&self) -> State {
-        state(self.statement.status)
+        match self.statement.status {
+            Status::Alive if self.statement.record.tags.loss().is_some() => State::Degraded,
+            Status::Alive => State::Alive,
+            Status::Suspect => State::Suspect,
+            Status::Unreachable => State::Unreachable,
+            Status::Left => State::Left,
+        }
     }
 
     /// Its bucket among `count` buckets. `count` must be a power of two.
@@ -362,6 +368,10 @@ impl Table {
             member.since = now;
             member.lost_before_s = 0;
         }
+        let has_loss = |statement: &Statement| statement.record.tags.loss().is_some();
+        if new_rank.status == Status::Alive && has_loss(&member.statement) != has_loss(&statement) {
+            member.since = now;
+        }
         if new_rank.status != Status::Left || old_rank.instance != new_rank.instance {
             member.left_directly = false;
         }
@@ -565,14 +575,5 @@ fn kind(status: Status) -> Kind {
         Status::Alive | Status::Suspect => Kind::Present,
         Status::Unreachable => Kind::Lost,
         Status::Left => Kind::Departed,
-    }
-}
-
-fn state(status: Status) -> State {
-    match status {
-        Status::Alive => State::Alive,
-        Status::Suspect => State::Suspect,
-        Status::Unreachable => State::Unreachable,
-        Status::Left => State::Left,
     }
 }

@@ -419,6 +419,9 @@ impl Node {
             lifecycle: self.participation.lifecycle(),
             health: self.detection.health(),
             is_isolated: self.detection.is_isolated(),
+            is_unaddressed: self
+                .detection
+                .is_unaddressed(&self.shared.config, self.shared.now),
             socket: self.participation.socket(),
         }
     }

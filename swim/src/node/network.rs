@@ -300,6 +300,9 @@ impl Node {
     ) {
         match role {
             Role::Probe(seq) => deliver!(self.detection.handle_stream(seq, stream, event)),
+            Role::Sample | Role::HostCheck => {
+                deliver!(self.detection.handle_connection(role, stream, &event))
+            }
             Role::Seed | Role::NameCheck => {
                 deliver!(self.participation.handle_stream(role, stream, event))
             }
@@ -538,6 +541,7 @@ impl Node {
                 target,
                 seq,
             } => {
+                deliver!(self.detection.note_pinged());
                 detection::answer_stream_ping(stream, &cluster, (seq, target), &mut context!(self))
             }
             // The entrance has not answered it.

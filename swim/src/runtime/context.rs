@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::net::SocketAddr;
 
-use crate::agreement::{self, NodeState, Replica, SeedHosts, Ticket};
+use crate::agreement::{self, NodeState, Replica, SeedHosts, Standing, Ticket};
 use crate::base::{Lifecycle, ProtocolSettings, Rng, Role, Seed, StreamId, Time};
 use crate::members::{Name, NameHash, Record, RoundTrip, Status, Table};
 use crate::runtime::{
@@ -47,6 +47,8 @@ pub(crate) struct Local {
     pub(crate) health: Health,
     /// Whether it hears nobody at all.
     pub(crate) is_isolated: bool,
+    /// Whether it gets answers, but nothing that was sent to its advertised address.
+    pub(crate) is_unaddressed: bool,
     /// Whether its socket can send to IPv4 addresses, and to IPv6 addresses.
     pub(crate) socket: [bool; 2],
 }
@@ -198,6 +200,18 @@ impl<'a> Context<'a> {
     pub(crate) fn record(&self, name: &Name) -> Option<&'a Record> {
         let member = self.members.get(name.as_str())?;
         Some(&member.statement.record)
+    }
+
+    pub(crate) fn standing(&self, name: &Name) -> Standing {
+        self.agreed.standing(name, self.members)
+    }
+
+    /// The same for local programs, which need no network to reach this member itself.
+    pub(crate) fn standing_for_local_use(&self, name: &Name) -> Standing {
+        if *name == self.me.name {
+            return Standing::default();
+        }
+        self.standing(name)
     }
 
     /// Those of the addresses at which an alive member listens.

@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use crate::agreement::{Adopted, Applied, Input as ToReplica, Ticket, VisibleState};
 use crate::base::{CallOutcome, OfferId, Role, StreamEnd, StreamId, Token};
-use crate::history::VoterId;
+use crate::history::{ShortName, VoterId};
 use crate::members::ring::RingSet;
-use crate::members::{Apps, Attachment, Instance, Manifest, MemberId, Name, NameHash};
+use crate::members::{Apps, Attachment, Instance, Loss, Manifest, MemberId, Name, NameHash};
 use crate::runtime::{Answer, EventKind, ProbeFailure, Stop};
 use crate::wire::wiped::Wiped;
 use crate::wire::{CallMessage, CoordinatorMessage, Refusal, ViewHeader};
@@ -73,6 +73,10 @@ pub(crate) enum ToMembership {
     Supersede(Instance),
     /// Another process has this member's name.
     NameTaken(SocketAddr, Instance),
+    /// Publish this member's loss, or withdraw it.
+    SetLoss(Option<Loss>),
+    /// A ping has arrived after a time without any.
+    Addressed,
     /// Publish that this member is stopping.
     AnnounceStop,
     /// Mark this member as left.
@@ -104,6 +108,10 @@ pub(crate) enum ToDetection {
     SuccessorLost(RingSet),
     /// This node had to refute a suspicion, which speaks against its own health.
     Refuted,
+    /// Have a relay ping this member.
+    CheckAddress,
+    /// Find out whether the host of this member, whose agent has stopped, is still up.
+    CheckHost(Name),
     /// A link ended without notice, or was refused.
     LinkBroken(Name, Instance, LinkBreak),
     QuorumLost,
@@ -278,6 +286,8 @@ pub(crate) enum Change {
         addr: SocketAddr,
         by: Option<Name>,
     },
+    /// The voters have found that the hosts of these stopped members no longer answer.
+    HostsGone(Vec<ShortName>),
     /// An app of this member has ended.
     AppGone(Attachment),
     /// The entry of a member that has or had a summary has changed. `from` sent its record.

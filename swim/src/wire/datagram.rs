@@ -109,7 +109,12 @@ fn check(message: &Message) -> Result<(), DropReason> {
         | Message::Gossip
         | Message::Wrong { .. }
         | Message::Beat { .. }
-        | Message::BeatAck { .. } => Ok(()),
+        | Message::BeatAck { .. }
+        | Message::LossQuery { .. }
+        | Message::LossAnswer {
+            percent: 0..=100, ..
+        } => Ok(()),
+        Message::LossAnswer { .. } => Err(DropReason::Malformed),
         Message::Call(part) => part.is_valid().then_some(()).ok_or(DropReason::Malformed),
         Message::Coordinator(message) => check_message(message),
     }

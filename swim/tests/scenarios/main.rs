@@ -18,6 +18,7 @@ mod experiments;
 mod failover;
 mod formation;
 mod gossip;
+mod half_broken;
 mod jobs;
 mod joining;
 mod keys;

@@ -24,8 +24,12 @@ fn repeated_outages(seed: u64, settings: &ProtocolSettings) {
     let mut dice = Dice::of_topic(seed, "outages");
     let is_frozen = seed / 5 % 2 == 1;
     let longest = settings.outage_tolerance / 100 * 95;
-    for _ in 0..5 {
+    for turn in 0..5 {
         jobs.run(dice.duration(&(secs(2)..secs(5))));
+        if turn == 2 || turn == 4 {
+            // More than two in a row are a flapping link, for which a host gives up its shards.
+            jobs.run(settings.outage_tolerance.max(secs(2)) * 5);
+        }
         let leader = jobs.coordinator();
         let mut others = jobs.others(leader);
         others.sort_by_key(|pid| is_voter(&jobs.cluster, *pid));
@@ -110,7 +114,7 @@ fn the_endpoint_of_a_flapping_host_is_unlisted_in_each_outage() {
             let took = must(&mut cluster, secs(1), "it is back everywhere", |cluster| {
                 crate::services::all_list(cluster, "n1 n2")
             });
-            cluster.run_for(secs(2) - took);
+            cluster.run_for(ms(3_500) - took);
         }
         assert_eq!(all_events(&cluster, "member-dead", since), []);
     }
@@ -128,7 +132,9 @@ fn the_endpoint_of_a_removed_host_is_listed_again_only_when_it_is_readmitted() {
             cluster.run_for(ms(1_500));
         }
         must(&mut cluster, secs(30), "it is back", Cluster::is_unanimous);
-        assert!(crate::services::all_list(&cluster, "n1 n2"), "seed {seed}");
+        must(&mut cluster, secs(20), "it is listed", |cluster| {
+            crate::services::all_list(cluster, "n1 n2")
+        });
     }
 }
 

@@ -419,9 +419,10 @@ fn traffic_is_averaged_over_running_members() {
     // Keep the only voter alive, because looking for a lost quorum costs traffic.
     scenario.config.voters = 1;
     // Single runs differ by a fifth, with the time that the two survivors need for the verdicts.
+    // Until then they also measure their loss. An average over all ten would be below 2.
     let runs = (1..=8).map(|seed| outcome(&scenario, seed).traffic.packets_sent);
     let packets = runs.sum::<f64>() / 8.0;
-    assert!((1.5..5.0).contains(&packets), "{packets} packets a second");
+    assert!((5.0..10.0).contains(&packets), "{packets} packets a second");
 }
 
 #[test]

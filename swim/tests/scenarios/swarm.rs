@@ -661,6 +661,7 @@ fn swarm(range: std::ops::Range<u64>) {
         delays::run(seed);
         operations::run(seed);
         operations::conditions::run(seed);
+        crate::half_broken::run(seed);
     }
 }
 

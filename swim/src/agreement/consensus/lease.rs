@@ -313,6 +313,7 @@ impl Leases {
             true => self.lock_leases.length_for(self.longest, round_trip),
             false => Duration::ZERO,
         };
+        let lock_window = lock_window.min(self.lock_leases.limit(self.waited(now), now));
         self.lock_leases.record(Some(lock_window), now);
         self.rounds.push_back(Round {
             number: self.last_round,

@@ -282,6 +282,11 @@ impl Consensus {
         self.round_trips[to.place()] = round_trip;
     }
 
+    /// Records whether another voter is degraded for its loss.
+    pub(crate) fn note_degraded(&mut self, voter: VoterNumber, is_degraded: bool) {
+        self.survey.set_degraded(voter, is_degraded);
+    }
+
     /// Handles the exit of a voter's process, which ends any lease that it held.
     pub(crate) fn on_gone(&mut self, voter: VoterNumber, instance: Instance, now: Time) {
         if self.leases.release(voter.0, instance, now) {

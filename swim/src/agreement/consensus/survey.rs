@@ -3,6 +3,8 @@
 //! A late lease request does not show whose link is slow. So the voter then pings all voters for a
 //! moment. If a majority without the leader answers much sooner than the leader, the voter lets its
 //! grant run out. That needs no message from the leader, and is always safe.
+//!
+//! A leader that is degraded for its loss is replaced in the same way (design: Half-broken hosts).
 
 use std::time::Duration;
 
@@ -39,6 +41,8 @@ pub(super) struct Survey {
     accepted: Option<(Duration, Time)>,
     /// The round trip that it reported last.
     reported: Duration,
+    /// Whether each voter has published a loss.
+    is_degraded: [bool; limits::VOTERS],
 }
 
 #[derive(Debug)]
@@ -68,6 +72,7 @@ impl Survey {
             running: None,
             accepted: None,
             reported: Duration::ZERO,
+            is_degraded: [false; limits::VOTERS],
         }
     }
 
@@ -80,7 +85,7 @@ impl Survey {
         let accepted = self.accepted.filter(|(_, until)| now < *until);
         let limit = accepted.map_or(self.threshold, |(limit, _)| limit.max(self.threshold));
         let soon = now + self.threshold * 2;
-        if pacing.round_trip > limit {
+        if pacing.round_trip > limit || self.is_degraded(leader) {
             self.run_until(soon + pacing.next, now);
         } else if let Some(running) = &mut self.running {
             running.until = running.until.min(soon);
@@ -90,17 +95,36 @@ impl Survey {
         self.overdue = Some((now + pacing.next + self.threshold / 2, expires));
     }
 
+    pub(super) fn set_degraded(&mut self, voter: VoterNumber, is_degraded: bool) {
+        self.is_degraded[voter.place()] = is_degraded;
+    }
+
+    fn is_degraded(&self, voter: u64) -> bool {
+        self.is_degraded[VoterNumber(voter).place()]
+    }
+
     pub(super) fn stop(&mut self) {
         (self.overdue, self.running, self.accepted) = (None, None, None);
     }
 
-    /// Whether this voter is the leader, and a majority without it answers much sooner.
+    /// Whether this voter is the leader, and a majority without it would do much better.
     pub(super) fn is_outpaced(&self, voter: u64, facts: &Facts, now: Time) -> bool {
         let Some(running) = self.running.as_ref().filter(|_| voter == self.leader) else {
             return false;
         };
         let others = self.of_majority(facts, |other| Some(running.lag(other, now)));
         others.is_some_and(|others| running.lag(voter, now) > self.threshold.max(others * FACTOR))
+            || self.is_degraded(voter) && self.has_sound_majority(running, facts, now)
+    }
+
+    /// Whether a majority of the voters is not degraded, and is answering.
+    fn has_sound_majority(&self, running: &Running, facts: &Facts, now: Time) -> bool {
+        let since_answer = |other: u64| {
+            let (sent, took) = running.answers[VoterNumber(other).place()]?;
+            (!self.is_degraded(other)).then(|| now.since(sent + took))
+        };
+        self.of_majority(facts, since_answer)
+            .is_some_and(|silence| silence < self.threshold)
     }
 
     /// During a survey, the least that a round trip to a majority without the leader takes.

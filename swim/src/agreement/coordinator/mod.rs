@@ -39,7 +39,7 @@ use crate::history::{Change, Epoch, OpenCase, TableChange};
 use crate::members::{Instance, Name};
 
 pub(crate) use arbitration::FIRST_REPORTERS;
-pub(crate) use arbitration::readmission_wait;
+pub(crate) use arbitration::{readmission_wait, removals_after};
 pub(crate) use epochs::vacancy;
 pub(crate) use link::CoordinatorLink;
 #[cfg(test)]
@@ -122,6 +122,8 @@ struct Term {
     version: VersionReview,
     /// The members that an operator has removed, until that is in a cut.
     dismissed: BTreeSet<Name>,
+    /// The stopped members whose hosts are silent, until that is in a cut.
+    gone_hosts: BTreeSet<Name>,
     /// Since when the grants of each voter have been overdue, although it is alive.
     overdue_since: [Option<Time>; limits::VOTERS],
 }
@@ -309,6 +311,7 @@ impl Coordinator {
             timing: TimingReview::default(),
             version: VersionReview::default(),
             dismissed: BTreeSet::new(),
+            gone_hosts: BTreeSet::new(),
             overdue_since: Default::default(),
         });
         let abandoned = std::mem::take(&mut self.abandoned);

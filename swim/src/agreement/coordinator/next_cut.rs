@@ -6,7 +6,9 @@ use super::ActiveTerm;
 use super::arbitration::{Ruling, removals_after};
 use crate::agreement::{LocalVoter, NodeState, RoleContext};
 use crate::base::limits;
-use crate::history::{Change, Cut, Evidence, History, Impairment, Reason, StateUpdate, is_note};
+use crate::history::{
+    Change, Cut, Evidence, History, Impairment, Reason, ShortName, StateUpdate, is_note,
+};
 use crate::members::{Instance, Name, Status};
 
 /// The space that is left in a cut.
@@ -59,6 +61,7 @@ impl ActiveTerm<'_> {
             timing: self.next_timing(&changes, voter, cx),
             silent_voters: self.next_silent_voters(voter, cx),
             dismissed: self.term.dismissed.pop_first(),
+            gone_hosts: self.take_gone_hosts(),
             reserved_slots: None,
             table: None,
         };
@@ -78,6 +81,14 @@ impl ActiveTerm<'_> {
             voters: Some(voters),
             ..Cut::of(Vec::new(), &update)
         })
+    }
+
+    /// The previous release would keep the field in its roster, which would then differ.
+    fn take_gone_hosts(&mut self) -> Option<Vec<ShortName>> {
+        let names = std::mem::take(&mut self.term.gone_hosts);
+        let is_known = self.learner.version().number >= limits::PROTOCOL_WITH_LOSS;
+        let hashes = names.iter().take(limits::CHECKED_HOSTS).map(ShortName::of);
+        (is_known && !names.is_empty()).then(|| hashes.collect())
     }
 
     fn next_changes(&mut self, cx: &mut RoleContext<'_>) -> Vec<Change> {

@@ -90,6 +90,12 @@ impl ActiveTerm<'_> {
         cx.set_timer(Timer::Govern, cx.now);
     }
 
+    /// The host of a stopped member has been silent for longer than the outage tolerance.
+    pub(crate) fn on_host_gone(&mut self, name: Name, cx: &mut RoleContext<'_>) {
+        self.term.gone_hosts.insert(name);
+        cx.set_timer(Timer::Govern, cx.now);
+    }
+
     pub(crate) fn handle_lateness(&mut self, late: std::time::Duration) {
         self.term.arbitration.postpone_inquiries(late);
     }

@@ -47,6 +47,7 @@ impl ActiveTerm<'_> {
             since: roster.head.view,
             votes: true,
             steady: false,
+            is_degraded: false,
             leads: false,
             presence: Presence::Gone,
         })

@@ -27,6 +27,8 @@ pub(crate) struct Candidate {
     pub(crate) votes: bool,
     /// Whether it is alive and has been a member for a while. A new voter must be.
     pub(crate) steady: bool,
+    /// Whether it loses packets. Others are preferred to it.
+    pub(crate) is_degraded: bool,
     /// Whether it is to lead the new configuration.
     pub(crate) leads: bool,
     pub(crate) presence: Presence,
@@ -115,7 +117,7 @@ pub(crate) fn choose_voters(target: usize, mut candidates: Vec<Candidate>) -> Ve
 fn take_next(chosen: &[Candidate], rest: &mut Vec<Candidate>) -> Option<Candidate> {
     let among = |candidate: &Candidate| in_zone(chosen, &candidate.zone);
     let places = rest.iter().enumerate();
-    let next = places.min_by_key(|(at, candidate)| (among(candidate), *at));
+    let next = places.min_by_key(|(at, candidate)| (candidate.is_degraded, among(candidate), *at));
     let (at, _) = next?;
     Some(rest.remove(at))
 }
@@ -123,7 +125,8 @@ fn take_next(chosen: &[Candidate], rest: &mut Vec<Candidate>) -> Option<Candidat
 /// Swaps voters in crowded zones for members of zones that have at least two voters fewer.
 fn even_out(chosen: &mut [Candidate], rest: &mut Vec<Candidate>) {
     for _ in 0..chosen.len() {
-        let swap = rest.iter().enumerate().find_map(|(new, candidate)| {
+        let mut sound = rest.iter().enumerate().filter(|(_, it)| !it.is_degraded);
+        let swap = sound.find_map(|(new, candidate)| {
             let there = in_zone(chosen, &candidate.zone);
             let old = chosen.iter().rposition(|voter| {
                 let may_go = !voter.leads && voter.presence == Presence::Here;

@@ -321,7 +321,9 @@ impl ActiveTerm<'_> {
             // Prefer the most recently started member: in a rolling restart, it is not the next to
             // stop.
             let steady = candidates.iter_mut().filter(|candidate| candidate.steady);
-            if let Some(next) = steady.max_by_key(|next| (next.votes, next.since)) {
+            if let Some(next) =
+                steady.max_by_key(|next| (!next.is_degraded, next.votes, next.since))
+            {
                 next.leads = true;
             }
         }
@@ -362,14 +364,13 @@ impl ActiveTerm<'_> {
         let admitted = self.term.admitted.get(&entry.name);
         let formed = self.partners.contains(&entry.name);
         let long = formed || admitted.is_none_or(|at| cx.now.since(*at) >= STEADY);
-        let is_reachable = !self
-            .learner
-            .is_unreachable(entry.name.as_str(), entry.instance);
+        let standing = self.learner.standing_of(held);
         Some(Candidate {
             votes,
             zone: held.record.tags.value("zone").map(str::to_owned),
             since: entry.since,
-            steady: same_instance && held.status == Status::Alive && long && is_reachable,
+            steady: same_instance && held.status == Status::Alive && long && standing.is_present(),
+            is_degraded: standing.is_degraded(),
             leads: entry.name == cx.me.name,
             presence: Presence::Here,
             voter,
@@ -394,6 +395,7 @@ impl ActiveTerm<'_> {
                     .map(str::to_owned),
                 since: roster.head.view,
                 steady: false,
+                is_degraded: false,
                 leads: false,
                 presence: self.presence_of(&voter.name, cx),
                 voter: voter.clone(),

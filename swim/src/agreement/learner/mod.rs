@@ -6,6 +6,7 @@ mod newcomer;
 mod other_clusters;
 mod queries;
 mod quorum;
+mod standing;
 mod transfer;
 mod version;
 mod views;
@@ -26,6 +27,7 @@ use crate::wire::LineageHash;
 pub(crate) use adoption::Adoption;
 pub(crate) use other_clusters::Encounter;
 pub(crate) use quorum::VoteStatus;
+pub(crate) use standing::{Attendance, NetworkHealth, Standing};
 pub(crate) use transfer::{RosterParts, decode_roster, encode_roster, roster_frames};
 pub(crate) use visible_state::state_with_verdict;
 

@@ -18,6 +18,8 @@ pub(crate) enum Input {
     MissedAck(Name, Instance),
     /// This node's probe round for an instance failed. It is reported to the coordinator.
     Report(Name, Instance, ProbeFailure),
+    /// The host of a stopped member has been silent for longer than the outage tolerance.
+    HostGone(Name),
     /// The result of a probe that the coordinator asked for. `asker` is `None` if that is this
     /// node.
     Testimony {
@@ -141,6 +143,7 @@ impl Replica {
                 .change_vote(|voter, learner| voter.handle_saved(ticket, is_stored, learner, cx)),
             Input::NewEpoch => coordinator.begin_epoch(learner, cx),
             Input::MemberChanged(name) => self.in_term(|term| term.schedule_review(&name, cx)),
+            Input::HostGone(name) => self.in_term(|term| term.on_host_gone(name, cx)),
             Input::Needed(name) => self.in_term(|term| term.on_needed(&name, cx)),
             Input::Refuted(name) => self.in_term(|term| term.note_refutation(&name, cx)),
             Input::LookForFounders => cx.set_timer(Timer::Found, cx.now),

@@ -28,6 +28,7 @@ fn full_update() -> StateUpdate {
         }),
         silent_voters: Some(2),
         dismissed: Some(name("c")),
+        gone_hosts: Some(vec![ShortName::of(&name("c")); limits::CHECKED_HOSTS]),
     }
 }
 

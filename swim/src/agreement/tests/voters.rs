@@ -21,6 +21,7 @@ fn candidate(word: &str) -> Candidate {
         since: View(since.parse().expect("every candidate has a view")),
         votes: word.contains('v'),
         steady: !word.contains('~'),
+        is_degraded: word.contains('%'),
         leads: word.contains('*'),
         presence: match word.chars().last() {
             Some('?') => Presence::Expected,

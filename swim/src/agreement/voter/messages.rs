@@ -176,8 +176,10 @@ impl LocalVoter {
             return cx.stats.dropped.count(DropReason::Forged);
         }
         let instance = message_id.instance.0.to_le_bytes();
-        let current = cx.members.get(from);
-        let current = current.map(|member| member.statement.record.instance);
+        let held = cx.members.get(from).map(|member| &member.statement);
+        let is_degraded = held.is_some_and(|held| learner.standing_of(held).is_degraded());
+        voting.consensus.note_degraded(number, is_degraded);
+        let current = held.map(|held| held.record.instance);
         let instances = (message_id.instance, current);
         let round_trip = cx.members.round_trip_of(from, cx.config, cx.now).estimate();
         voting.consensus.note_peer(number, round_trip);

@@ -22,6 +22,13 @@ pub const PROTOCOL: u8 = 9;
 /// The protocol version of the previous release, which is the oldest that may be a member.
 pub const OLDEST_PROTOCOL: u8 = 8;
 
+/// The cluster version from which members measure their loss, and the hosts of stopped agents are
+/// checked.
+pub(crate) const PROTOCOL_WITH_LOSS: u8 = 9;
+
+/// The stopped agents whose hosts the coordinator checks at a time.
+pub(crate) const CHECKED_HOSTS: usize = 64;
+
 /// The size of the optional fields of one record, cut, roster or message.
 pub(crate) const FIELDS_BYTES: usize = 1024;
 

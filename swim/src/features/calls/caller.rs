@@ -230,14 +230,12 @@ pub(super) fn choose(target: &Target, cx: &CallContext<'_>) -> Result<Vec<Name>,
             .map(|name| vec![name])
             .ok_or(CallError::NoCoordinator),
         Target::Any(key, value) => {
-            let all = some(&(key.clone(), value.clone()))?;
-            let is_reachable = |name: &&Name| {
-                let record = cx.record(name).filter(|_| **name != cx.me.name);
-                !record.is_some_and(|of| cx.agreed.is_unreachable(name.as_str(), of.instance))
-            };
+            let mut all = some(&(key.clone(), value.clone()))?;
+            let standing = |name: &Name| cx.standing_for_local_use(name);
             // If none is reachable, one may be back before the deadline.
-            let reachable: Vec<Name> = all.iter().filter(is_reachable).cloned().collect();
-            Ok(if reachable.is_empty() { all } else { reachable })
+            let best = all.iter().map(standing).min();
+            all.retain(|name| Some(standing(name)) == best);
+            Ok(all)
         }
         Target::All(Some(tag)) => some(tag),
         Target::All(None) => Ok(there(None)),

@@ -260,6 +260,7 @@ impl Calls {
             | Change::Coordinator
             | Change::Resigned(_)
             | Change::AddressTaken { .. }
+            | Change::HostsGone(_)
             | Change::AppGone(_)
             | Change::Summary { .. }
             | Change::Manifest(_)

@@ -42,6 +42,7 @@ impl Fixture {
             lifecycle: Lifecycle::Member,
             health: Default::default(),
             is_isolated: false,
+            is_unaddressed: false,
             socket: [true; 2],
         };
         self.shared.now = now;

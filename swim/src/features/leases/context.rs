@@ -3,11 +3,11 @@
 use std::ops::{Deref, DerefMut};
 use std::time::Duration;
 
-use super::{DRIFT_DIVISOR, RESPONSE_TIMEOUT, Requester};
+use super::{DRIFT_DIVISOR, RESPONSE_TIMEOUT, Requester, millis};
 use crate::agreement::{Input as ToReplica, LockLimits};
 use crate::base::{LockTiming, Time, limits};
 use crate::features::feature::FeatureContext;
-use crate::history::{Epoch, Verdict};
+use crate::history::Epoch;
 use crate::members::{Instance, Name};
 use crate::runtime::Urgency;
 
@@ -119,16 +119,23 @@ impl LeaseContext<'_> {
         until.min(self.now + limits::LOCK_LEASE)
     }
 
-    /// Whether the voters have neither declared this member dead nor marked it as unreachable. Its
-    /// endpoints would not be listed otherwise.
-    pub(crate) fn can_serve(&self, name: &Name) -> bool {
-        let removal = self
-            .agreed
-            .roster()
-            .and_then(|roster| roster.removal(name.as_str()));
-        let admitted = self.agreed.admitted_instance(name);
-        removal.is_none_or(|of| of.verdict != Verdict::Dead)
-            && admitted.is_none_or(|of| !self.agreed.is_unreachable(name.as_str(), of))
+    /// The longest renewal to ask for, if the coordinator has not `answered` for a while. `until`
+    /// is the latest end of the leases.
+    ///
+    /// A host that can only send would otherwise extend its lease at the coordinator until its
+    /// holder has stopped, and the lock would then be vacant for a whole lease.
+    pub(crate) fn renewal_limit_ms(&self, answered: Time, until: Option<Time>) -> Option<u32> {
+        let (left, step) = (
+            until?.since(self.now),
+            RESPONSE_TIMEOUT + self.time_to_coordinator(),
+        );
+        (self.now.since(answered) > step).then(|| millis(left + left / DRIFT_DIVISOR + step))
+    }
+
+    /// The length of a lease that this coordinator renews now, within the holder's limit.
+    pub(crate) fn lease_within(&self, limit_ms: Option<u32>) -> Duration {
+        let limit = limit_ms.map_or(Duration::MAX, |ms| Duration::from_millis(ms.into()));
+        self.lease().min(limit)
     }
 
     /// Sends a part of a table to the next coordinator. As an ordinary request, it would be refused

@@ -3,6 +3,7 @@
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+use super::search::NEAREST;
 use super::{Holder, LedgerId};
 use crate::features::feature::FeatureContext;
 use crate::history::RosterEntry;
@@ -79,6 +80,15 @@ impl FeatureContext<'_> {
             .collect();
         ranked.sort();
         ranked.into_iter().map(|(_, holder)| holder).collect()
+    }
+
+    /// The same in the order in which they become holders. Standing reorders only those that a
+    /// search asks first.
+    pub(super) fn prospective_holders(&self, writer: &Name) -> Vec<Holder> {
+        let mut others = self.others(writer);
+        let nearest = others.len().min(NEAREST - 1);
+        others[..nearest].sort_by_key(|other| self.standing(&other.name));
+        others
     }
 }
 

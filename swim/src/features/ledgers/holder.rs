@@ -304,7 +304,7 @@ impl Ledgers {
                 continue;
             }
             let others = others.entry(id.member.clone());
-            let others = others.or_insert_with(|| cx.others(&id.member));
+            let others = others.or_insert_with(|| cx.prospective_holders(&id.member));
             let next = others.iter().find(|other| {
                 !copy.holders.contains(other) && self.avoids(&other.name, cx.now).is_none()
             });

@@ -455,6 +455,7 @@ impl Feature for Ledgers {
             Change::MemberUp if !self.is_idle() => self.handle_members(None, cx),
             Change::MemberGone(name, instance) => self.handle_members(Some((name, *instance)), cx),
             Change::NewInstance => self.handle_new_instance(cx),
+            Change::HostsGone(_) => {}
             Change::AppGone(attachment) => self.handle_app_gone(*attachment, cx),
             Change::Stopping { .. } => self.begin_leaving(cx),
             Change::MemberUp

@@ -332,7 +332,7 @@ impl Ledgers {
         if own.has_witnesses && own.holders.len() >= own.copies {
             return;
         }
-        let others = cx.others(&id.member);
+        let others = cx.prospective_holders(&id.member);
         let mut others = others
             .into_iter()
             .filter(|other| self.avoids(&other.name, cx.now).is_none());

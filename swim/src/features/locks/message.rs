@@ -25,6 +25,9 @@ pub(crate) enum Request {
         from: Requester,
         #[serde(deserialize_with = "at_most::<{ limits::LOCKS_WANTED }, _, _>")]
         tokens: Vec<Token>,
+        /// The longest lease that the sender wants. It travels in [`RENEWAL_LIMIT`].
+        #[serde(skip)]
+        limit_ms: Option<u32>,
     },
     /// Releases a lock, or cancels the request for it.
     Free {
@@ -186,6 +189,9 @@ const CRON_JOBS: Field<u128> = Field::new(2);
 /// The optional field of `HandOver`: the `left_ms` of its first held locks.
 const LEASES_LEFT: Field<Vec<u32>> = Field::new(3);
 
+/// In a renewal.
+const RENEWAL_LIMIT: Field<u32> = Field::new(4);
+
 /// How many of those fit. Each takes up to five bytes.
 const MOST_LEASES_LEFT: usize = limits::FIELDS_BYTES / 5 - 2;
 
@@ -221,6 +227,13 @@ impl Request {
                     .trailer(),
             );
         }
+        if let Request::Renew { limit_ms, .. } = self {
+            bytes.extend(
+                Fields::default()
+                    .with(RENEWAL_LIMIT, limit_ms.as_ref())
+                    .trailer(),
+            );
+        }
         if let Request::HandOver { held, .. } = self {
             let left = held
                 .iter()
@@ -241,6 +254,9 @@ impl Request {
             for (at, (_, terms)) in wants.iter_mut().enumerate() {
                 terms.is_cron = bits >> at & 1 == 1;
             }
+        }
+        if let Request::Renew { limit_ms, .. } = &mut request {
+            *limit_ms = fields.get(RENEWAL_LIMIT);
         }
         if let Request::HandOver { held, .. } = &mut request {
             for (held, left) in held

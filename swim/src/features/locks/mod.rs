@@ -143,6 +143,7 @@ impl Feature for Locks {
             | Change::Manifest(_)
             | Change::Quorum
             | Change::AddressTaken { .. }
+            | Change::HostsGone(_)
             | Change::AppGone(_) => {}
         }
     }

@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::agreement::NetworkHealth;
+
 /// For this long after a holder has failed, the waiters on its member yield to all others.
 pub(super) const FAILURE_REMEMBERED: Duration = Duration::from_secs(600);
 
@@ -51,6 +53,7 @@ pub(super) struct Candidate<'a> {
     pub(super) ineligible: Option<&'a str>,
     pub(super) is_drained: bool,
     pub(super) is_unavailable: bool,
+    pub(super) network: NetworkHealth,
     pub(super) is_chosen: bool,
     pub(super) failed_ago: Option<Duration>,
 }
@@ -69,6 +72,7 @@ impl Candidate<'_> {
         (
             !self.can_take_over(),
             !self.is_chosen,
+            self.network,
             self.recent_failure().map(Reverse),
             Reverse(self.priority),
             self.place,
@@ -104,7 +108,8 @@ pub(super) fn backoff<'a>(
 ) -> Duration {
     let mut failed = 0;
     for candidate in candidates.filter(Candidate::can_take_over) {
-        if candidate.recent_failure().is_none() {
+        // A degraded one would not get the lock before the holder got it back.
+        if candidate.recent_failure().is_none() && candidate.network == NetworkHealth::Sound {
             return Duration::ZERO;
         }
         failed += 1;

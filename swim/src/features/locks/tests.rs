@@ -92,6 +92,7 @@ fn request_after(request: &Request) -> Option<Request> {
         Request::Resume { .. } => Request::Renew {
             from: requester(),
             tokens: vec![TOKEN],
+            limit_ms: None,
         },
         Request::Renew { .. } => Request::Free {
             from: requester(),

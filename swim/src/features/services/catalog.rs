@@ -6,11 +6,14 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::basis::{Basis, Condition};
 use super::endpoint::{Endpoint, Listing, ServiceUpdate};
 use super::index::{Extent, Index};
 use super::published::{Published, is_over};
+use crate::agreement::{Attendance, Quorum, Standing};
 use crate::base::{LockTiming, Time, Timers, limits};
 use crate::features::feature::FeatureContext;
+use crate::history::ShortName;
 use crate::members::{Manifest, Name};
 use crate::runtime::ToMembership;
 
@@ -22,6 +25,8 @@ enum Timer {
     /// entry: when its predecessor is removed, or when a whole roster is adopted. So is a member
     /// outside the view, which waits for its readmission.
     Unreachable(Name),
+    /// This member has had time to catch up since it regained the quorum.
+    CaughtUp,
 }
 
 /// The interval of [`Timer::Unreachable`].
@@ -41,6 +46,9 @@ pub(super) struct Catalog {
     unused: Timers<String>,
     /// Until then, the end of an instance may be old news, so nothing is retained.
     behind_until: Time,
+    basis: Basis,
+    /// Whether it has a quorum. `None` until it first has one.
+    has_quorum: Option<bool>,
 }
 
 /// The endpoints of one member.
@@ -66,10 +74,17 @@ impl Entry {
 
     fn retain(&mut self, endpoint: Endpoint, until: Time) {
         if !endpoint.state.is_provisional() && self.retained.len() < limits::MEMBER_APPS {
+            let standing = Standing {
+                attendance: Attendance::Present,
+                ..endpoint.condition.standing
+            };
             let endpoint = Endpoint {
                 is_retained: true,
                 is_unreachable: false,
-                is_agreed_unreachable: false,
+                condition: Condition {
+                    standing,
+                    is_silent: false,
+                },
                 ..endpoint
             };
             self.retained
@@ -88,6 +103,7 @@ impl Entry {
         name: &Name,
         mut offered: Option<Arc<Manifest>>,
         is_late: bool,
+        basis: Basis,
         cx: &mut FeatureContext<'_>,
     ) {
         let held = cx
@@ -96,8 +112,16 @@ impl Entry {
             .map(|member| &member.statement);
         let running = held.filter(|held| !is_over(held, cx));
         if let Some(mut known) = self.published.take() {
-            let was_avoided = known.is_avoided(cx);
+            let was_avoided = known.is_avoided(basis);
             let same = held.filter(|held| held.record.instance == known.record.instance);
+            let has_ended = same.is_some() && running.is_none() && *name != cx.me.name;
+            if has_ended
+                && basis == Basis::Observations
+                && known.outlasts_verdict(cx.now + CATCH_UP, cx)
+            {
+                self.published = Some(known);
+                return;
+            }
             if let Some(held) = same {
                 known.update(held, offered.as_ref(), cx);
             }
@@ -149,9 +173,9 @@ impl Catalog {
     }
 
     /// `None` if the service is unknown.
-    pub(super) fn listing(&self, service: &str, has_quorum: bool) -> Option<Listing> {
+    pub(super) fn listing(&self, service: &str) -> Option<Listing> {
         let members = self.services.members(service)?;
-        Some(Listing::new(self.endpoints(service, members), has_quorum))
+        Some(Listing::new(self.endpoints(service, members), self.basis))
     }
 
     fn endpoints<'a>(
@@ -198,8 +222,9 @@ impl Catalog {
         cx: &mut FeatureContext<'_>,
     ) -> Option<u64> {
         let is_late = cx.now < self.behind_until && *name != cx.me.name;
+        let basis = self.update_basis(cx);
         self.change(name, cx.now, |entry| {
-            entry.follow_table(name, offered, is_late, cx)
+            entry.follow_table(name, offered, is_late, basis, cx)
         });
         self.members.get(name)?.published.as_ref()?.missing()
     }
@@ -208,6 +233,7 @@ impl Catalog {
     /// whether they have left permanently.
     pub(super) fn on_return(&mut self, cx: &FeatureContext<'_>) {
         self.behind_until = cx.now + CATCH_UP;
+        self.update_basis(cx);
         for name in self.retaining.clone() {
             if name != cx.me.name {
                 self.change(&name, cx.now, |entry| entry.retained.clear());
@@ -227,6 +253,20 @@ impl Catalog {
             .collect::<Vec<_>>()
         {
             self.change(&name, cx.now, |entry| entry.retained.clear());
+        }
+    }
+
+    /// The members that have retained endpoints.
+    pub(super) fn retaining(&self) -> impl Iterator<Item = &Name> {
+        self.retaining.iter()
+    }
+
+    /// Drops the retained endpoints of the members whose hosts are gone.
+    pub(super) fn drop_hosts(&mut self, gone: &[ShortName], cx: &FeatureContext<'_>) {
+        for name in self.retaining.clone() {
+            if name != cx.me.name && gone.contains(&ShortName::of(&name)) {
+                self.change(&name, cx.now, |entry| entry.retained.clear());
+            }
         }
     }
 
@@ -251,33 +291,46 @@ impl Catalog {
         self.services.track_changes();
     }
 
-    /// Whether there is a quorum matters only to the endpoints of unreachable members.
-    pub(super) fn on_quorum_change(&mut self) {
-        let published = self
-            .members
-            .values()
-            .filter_map(|entry| entry.published.as_ref());
-        for published in published.filter(|of| of.is_unreachable || !of.is_admitted) {
-            published
-                .endpoints(None)
-                .for_each(|of| self.services.mark_changed(&of));
+    /// Follows the quorum and this member's own standing.
+    pub(super) fn update_basis(&mut self, cx: &FeatureContext<'_>) -> Basis {
+        let has_quorum = cx.agreed.quorum(&cx.around()) == Quorum::Held;
+        if has_quorum && self.has_quorum == Some(false) {
+            self.timers.set(Timer::CaughtUp, cx.now + CATCH_UP);
         }
+        if has_quorum || self.has_quorum.is_some() {
+            self.has_quorum = Some(has_quorum);
+        }
+        let is_current = has_quorum && !self.timers.is_set(&Timer::CaughtUp);
+        let basis = if is_current && cx.standing(&cx.me.name).attendance != Attendance::Returning {
+            Basis::Verdicts
+        } else {
+            Basis::Observations
+        };
+        if std::mem::replace(&mut self.basis, basis) != basis {
+            let published = self
+                .members
+                .values()
+                .filter_map(|entry| entry.published.as_ref());
+            for published in published.filter(|published| published.is_unsettled()) {
+                published
+                    .endpoints(None)
+                    .for_each(|endpoint| self.services.mark_changed(&endpoint));
+            }
+        }
+        basis
     }
 
-    pub(super) fn poll_change(&mut self, has_quorum: bool) -> Option<String> {
-        Some(self.services.poll_change(has_quorum)?.0)
+    pub(super) fn poll_change(&mut self) -> Option<String> {
+        Some(self.services.poll_change(self.basis)?.0)
     }
 
-    pub(super) fn poll_update(&mut self, has_quorum: bool) -> Option<ServiceUpdate> {
-        let (name, extent) = self.services.poll_change(has_quorum)?;
+    pub(super) fn poll_update(&mut self) -> Option<ServiceUpdate> {
+        let (name, extent) = self.services.poll_change(self.basis)?;
         let (members, listing) = match extent {
-            Extent::Whole => (None, self.listing(&name, has_quorum)),
-            Extent::Members { names, is_stale } => {
+            Extent::Whole => (None, self.listing(&name)),
+            Extent::Members { names, selection } => {
                 let endpoints = self.endpoints(&name, names.iter());
-                (
-                    Some(names),
-                    Some(Listing::with_staleness(endpoints, has_quorum, is_stale)),
-                )
+                (Some(names), Some(Listing::selected(endpoints, selection)))
             }
         };
         Some(ServiceUpdate {
@@ -309,6 +362,7 @@ impl Catalog {
                     entry.retained.retain(|_, (_, until)| *until > now);
                 }),
                 Timer::Unreachable(name) => unreachable.push(name),
+                Timer::CaughtUp => {}
             }
         }
         unreachable
@@ -335,7 +389,7 @@ impl Catalog {
         if entry
             .published
             .as_ref()
-            .is_some_and(|published| published.is_unreachable || !published.is_admitted)
+            .is_some_and(Published::is_unsettled)
         {
             self.timers
                 .set(Timer::Unreachable(name.clone()), now + RECHECK);

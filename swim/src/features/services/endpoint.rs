@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
+use super::basis::{Basis, Condition, Selection};
 use crate::base::Token;
 use crate::members::{EndpointState, Name, Service, Tags};
 
@@ -31,8 +32,7 @@ pub struct Endpoint {
     pub is_unreachable: bool,
     /// Whether clients should use it.
     pub is_listed: bool,
-    /// Whether the voters have agreed that its member is unreachable.
-    pub(super) is_agreed_unreachable: bool,
+    pub(super) condition: Condition,
 }
 
 /// All endpoints of a service.
@@ -79,40 +79,32 @@ impl Endpoint {
             self.service.port,
         )
     }
+
+    /// Whether its member loses packets. It is then listed only if the service has no better one.
+    pub fn is_degraded(&self) -> bool {
+        self.condition.standing.is_degraded()
+    }
 }
 
 impl Listing {
-    /// With a quorum, only the voters unlist a member's endpoints. Without one, a hint has to do.
-    pub(super) fn new(mut endpoints: Vec<Endpoint>, has_quorum: bool) -> Listing {
+    pub(super) fn new(mut endpoints: Vec<Endpoint>, basis: Basis) -> Listing {
         mark_former_holders(&mut endpoints);
-        let ready = || {
-            endpoints
-                .iter()
-                .filter(|endpoint| endpoint.state.is_ready())
-        };
-        let is_stale = !has_quorum
-            && ready().next().is_some()
-            && ready().all(|endpoint| endpoint.is_unreachable);
-        Listing::with_staleness(endpoints, has_quorum, is_stale)
+        let ready = endpoints
+            .iter()
+            .filter(|endpoint| endpoint.state.is_ready());
+        let selection = basis.select(ready.map(|endpoint| endpoint.condition));
+        Listing::selected(endpoints, selection)
     }
 
     /// The same for some endpoints of a service, none of which belongs to a lock.
-    pub(super) fn with_staleness(
-        mut endpoints: Vec<Endpoint>,
-        has_quorum: bool,
-        is_stale: bool,
-    ) -> Listing {
+    pub(super) fn selected(mut endpoints: Vec<Endpoint>, selection: Selection) -> Listing {
         for endpoint in &mut endpoints {
-            let is_avoided = match has_quorum {
-                true => endpoint.is_agreed_unreachable,
-                false => endpoint.is_unreachable && !is_stale,
-            };
-            endpoint.is_listed = endpoint.state.is_ready() && !is_avoided;
+            endpoint.is_listed = selection.includes(endpoint);
         }
         endpoints.sort_by(|one, other| (&one.member, &one.app).cmp(&(&other.member, &other.app)));
         Listing {
             endpoints,
-            is_stale,
+            is_stale: selection.is_stale(),
         }
     }
 }

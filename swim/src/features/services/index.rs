@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::basis::{Basis, Condition, Selection};
 use super::endpoint::Endpoint;
 use crate::members::Name;
 
@@ -18,29 +19,51 @@ pub(super) struct Index {
 struct Tally {
     /// Sorted.
     members: Vec<Name>,
-    /// The numbers of its endpoints: of all, of those that are ready, of the ready ones on
-    /// reachable members, and of those that belong to a lock.
-    counts: [usize; 4],
-    /// Whether it was stale when it was last polled.
-    was_stale: bool,
+    /// The number of its endpoints, and of those that belong to a lock.
+    all: usize,
+    bound: usize,
+    /// The number of its ready endpoints in each condition, unless that is zero.
+    ready: Vec<(Condition, usize)>,
+    /// What was listed when it was last polled.
+    selection: Selection,
+}
+
+impl Tally {
+    fn add(&mut self, endpoint: &Endpoint) {
+        self.all += 1;
+        self.bound += usize::from(endpoint.service.lock().is_some());
+        if endpoint.state.is_ready() {
+            match self.ready_count(endpoint) {
+                Some(count) => *count += 1,
+                None => self.ready.push((endpoint.condition, 1)),
+            }
+        }
+    }
+
+    fn remove(&mut self, endpoint: &Endpoint) {
+        self.all -= 1;
+        self.bound -= usize::from(endpoint.service.lock().is_some());
+        if endpoint.state.is_ready() {
+            *self
+                .ready_count(endpoint)
+                .expect("every endpoint is counted") -= 1;
+            self.ready.retain(|(_, count)| *count > 0);
+        }
+    }
+
+    fn ready_count(&mut self, endpoint: &Endpoint) -> Option<&mut usize> {
+        let mut all = self.ready.iter_mut();
+        all.find_map(|(condition, count)| (*condition == endpoint.condition).then_some(count))
+    }
 }
 
 /// The part of a service that may have changed.
 pub(super) enum Extent {
     Whole,
-    Members { names: Vec<Name>, is_stale: bool },
-}
-
-fn counts(endpoint: &Endpoint) -> [usize; 4] {
-    let is_ready = endpoint.state.is_ready();
-    let is_bound = endpoint.service.lock().is_some();
-    [
-        true,
-        is_ready,
-        is_ready && !endpoint.is_unreachable,
-        is_bound,
-    ]
-    .map(usize::from)
+    Members {
+        names: Vec<Name>,
+        selection: Selection,
+    },
 }
 
 impl Index {
@@ -71,12 +94,8 @@ impl Index {
             }
             tally.members.insert(at, endpoint.member.clone());
         }
-        tally
-            .counts
-            .iter_mut()
-            .zip(counts(endpoint))
-            .for_each(|(all, own)| *all += own);
-        tally.counts[0] == 1
+        tally.add(endpoint);
+        tally.all == 1
     }
 
     /// Returns whether it was the last one. Its member `has_another` endpoint of the service, or
@@ -88,12 +107,8 @@ impl Index {
         if !has_another && let Ok(at) = tally.members.binary_search(&endpoint.member) {
             tally.members.remove(at);
         }
-        tally
-            .counts
-            .iter_mut()
-            .zip(counts(endpoint))
-            .for_each(|(all, own)| *all -= own);
-        tally.counts[0] == 0
+        tally.remove(endpoint);
+        tally.all == 0
     }
 
     pub(super) fn add_unused(&mut self, service: &str) {
@@ -131,19 +146,19 @@ impl Index {
         }
     }
 
-    pub(super) fn poll_change(&mut self, has_quorum: bool) -> Option<(String, Extent)> {
+    pub(super) fn poll_change(&mut self, basis: Basis) -> Option<(String, Extent)> {
         let (service, members) = self.changed.as_mut()?.pop_first()?;
         let Some(tally) = self.services.get_mut(&service) else {
             return Some((service, Extent::Whole));
         };
-        let [_, ready, reachable, bound] = tally.counts;
-        let is_stale = !has_quorum && ready > 0 && reachable == 0;
-        let is_local = std::mem::replace(&mut tally.was_stale, is_stale) == is_stale && bound == 0;
+        let selection = basis.select(tally.ready.iter().map(|(condition, _)| *condition));
+        let before = std::mem::replace(&mut tally.selection, selection);
+        let is_local = before.has_standing_of(selection) && tally.bound == 0;
         let extent = members
             .filter(|_| is_local)
             .map_or(Extent::Whole, |names| Extent::Members {
                 names: names.into_iter().collect(),
-                is_stale,
+                selection,
             });
         Some((service, extent))
     }

@@ -4,6 +4,7 @@
 //! `fetch` gets the definitions that a summary refers to, `catalog` keeps the resulting endpoints,
 //! and `startup` decides when the copy is complete enough to answer from.
 
+mod basis;
 mod catalog;
 mod endpoint;
 mod fetch;
@@ -17,15 +18,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::agreement::Ticket;
-use crate::base::{CallOutcome, Time};
+use crate::base::{CallOutcome, Time, limits};
 use crate::features::feature::{Feature, FeatureContext, decode, encode};
 use crate::members::{Manifest, Name};
-use crate::runtime::{Change, Deadline, Sender, Topic};
+use crate::runtime::{Change, Deadline, Sender, ToDetection, Topic};
 use catalog::Catalog;
 pub use endpoint::{CatalogState, Endpoint, Listing, ServiceUpdate};
 use fetch::Fetches;
 use message::{Request, Response};
 use startup::Startup;
+
+/// The shortest interval between two checks of a host.
+const HOST_CHECK: Duration = Duration::from_millis(250);
 
 #[derive(Debug, Default)]
 pub(crate) struct Services {
@@ -35,6 +39,8 @@ pub(crate) struct Services {
     startup: Startup,
     /// This member's manifest, which outlives its instance.
     own: Option<Arc<Manifest>>,
+    /// On the coordinator: when the hosts of the retained endpoints are checked next.
+    host_check: Option<Time>,
 }
 
 impl Services {
@@ -53,15 +59,15 @@ impl Services {
     }
 
     pub(crate) fn listing(&self, service: &str) -> Option<Listing> {
-        self.catalog.listing(service, self.startup.has_quorum())
+        self.catalog.listing(service)
     }
 
     pub(crate) fn poll_change(&mut self) -> Option<String> {
-        self.catalog.poll_change(self.startup.has_quorum())
+        self.catalog.poll_change()
     }
 
     pub(crate) fn poll_update(&mut self) -> Option<ServiceUpdate> {
-        self.catalog.poll_update(self.startup.has_quorum())
+        self.catalog.poll_update()
     }
 
     /// Brings the catalog up to date with a member's entry in the table.
@@ -75,13 +81,33 @@ impl Services {
         let missing = self.catalog.refresh(name, manifest, cx);
         self.fetches
             .want(name, missing.filter(|_| *name != cx.me.name), cx);
+        self.check_hosts(cx);
     }
 
     fn advance_startup(&mut self, cx: &mut FeatureContext<'_>) {
-        let had_quorum = self.startup.has_quorum();
         self.startup.advance(self.fetches.is_settled(), cx);
-        if had_quorum != self.startup.has_quorum() {
-            self.catalog.on_quorum_change();
+        self.catalog.update_basis(cx);
+        self.check_hosts(cx);
+    }
+
+    /// No verdict follows if a host goes off after its agent, so the coordinator watches it.
+    fn check_hosts(&mut self, cx: &mut FeatureContext<'_>) {
+        if self.host_check.is_some_and(|at| cx.now < at) {
+            return;
+        }
+        let me = cx.me;
+        let mut others = self
+            .catalog
+            .retaining()
+            .filter(|name| **name != me.name)
+            .peekable();
+        let is_needed = others.peek().is_some() && cx.agreed.is_leader(&cx.around());
+        let interval = HOST_CHECK.max(cx.config.outage_tolerance / 8);
+        self.host_check = is_needed.then_some(cx.now + interval);
+        if is_needed && cx.agreed.decides(&cx.around()) {
+            for name in others.take(limits::CHECKED_HOSTS) {
+                cx.emit(ToDetection::CheckHost(name.clone()));
+            }
         }
     }
 }
@@ -142,8 +168,9 @@ impl Feature for Services {
             Change::AddressTaken { addr, by } => self.catalog.vacate(*addr, by.as_ref(), cx),
             Change::Coordinator | Change::Quorum => self.advance_startup(cx),
             Change::NewInstance if cx.me.returns > 0 => self.catalog.on_return(cx),
-            Change::MemberUp
-            | Change::MemberGone(..)
+            Change::HostsGone(members) => self.catalog.drop_hosts(members, cx),
+            Change::MemberUp => _ = self.catalog.update_basis(cx),
+            Change::MemberGone(..)
             | Change::Resigned(_)
             | Change::NewInstance
             | Change::AppGone(_)
@@ -158,6 +185,7 @@ impl Feature for Services {
             self.catalog.next_timer(),
             self.fetches.next_timer(),
             self.startup.next_timer(),
+            self.host_check,
         ];
         let at = timers.into_iter().flatten().min()?;
         Some(Deadline {
@@ -170,6 +198,8 @@ impl Feature for Services {
         for name in self.catalog.expire(cx.now) {
             self.refresh(&name, None, cx);
         }
+        self.catalog.update_basis(cx);
+        self.check_hosts(cx);
         self.fetches.send_due(cx);
         if self.startup.next_timer().is_some_and(|at| at <= cx.now) {
             self.advance_startup(cx);

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::basis::{Basis, Condition};
 use super::endpoint::Endpoint;
-use crate::agreement::Quorum;
-use crate::base::{ProbeFailure, limits};
+use crate::base::{ProbeFailure, Time, limits};
 use crate::features::feature::FeatureContext;
 use crate::history::{Evidence, Finding, Reason, Verdict};
 use crate::members::{AppState, Apps, Manifest, Record, SlotState, Statement, Status};
@@ -13,9 +13,10 @@ use crate::members::{AppState, Apps, Manifest, Record, SlotState, Statement, Sta
 #[derive(Debug)]
 pub(super) struct Published {
     pub(super) record: Arc<Record>,
-    pub(super) is_unreachable: bool,
-    is_agreed_unreachable: bool,
-    pub(super) is_admitted: bool,
+    condition: Condition,
+    is_admitted: bool,
+    /// Until when it stays although it was declared dead.
+    reprieve: Option<Time>,
     /// The latest manifest that was received. The record may already refer to another one.
     pub(super) manifest: Option<Arc<Manifest>>,
     /// The state of each of its slots.
@@ -26,9 +27,9 @@ impl Published {
     pub(super) fn new(held: &Statement) -> Published {
         Published {
             record: Arc::clone(&held.record),
-            is_unreachable: false,
-            is_agreed_unreachable: false,
+            condition: Condition::default(),
             is_admitted: false,
+            reprieve: None,
             manifest: None,
             states: Vec::new(),
         }
@@ -43,15 +44,11 @@ impl Published {
     ) {
         self.record = Arc::clone(&held.record);
         let Record { name, instance, .. } = &*held.record;
-        let is_other = *name != cx.me.name;
-        let is_marked = is_other && cx.agreed.is_unreachable(name.as_str(), *instance);
-        // The voters can mark only a member of the view, so a removed one must first be readmitted.
         self.is_admitted = cx.agreed.admitted_instance(name) == Some(*instance);
-        let is_out = is_other && held.record.returns > 0 && !self.is_admitted;
-        self.is_agreed_unreachable = is_marked || is_out;
-        self.is_unreachable = held.status == Status::Unreachable
-            || is_marked
-            || is_out && cx.agreed.quorum(&cx.around()) == Quorum::Held;
+        self.condition = Condition {
+            standing: cx.standing_for_local_use(name),
+            is_silent: held.status == Status::Unreachable,
+        };
         let Some(summary) = held.record.tags.summary() else {
             (self.manifest, self.states) = (None, Vec::new());
             return;
@@ -118,9 +115,9 @@ impl Published {
                 state,
                 note,
                 is_retained: false,
-                is_unreachable: self.is_unreachable,
+                is_unreachable: self.condition.is_silent || !self.condition.standing.is_present(),
                 is_listed: false,
-                is_agreed_unreachable: self.is_agreed_unreachable,
+                condition: self.condition,
             })
         })
     }
@@ -139,9 +136,26 @@ impl Published {
     }
 
     /// Whether its endpoints are not listed, because it is unreachable.
-    pub(super) fn is_avoided(&self, cx: &FeatureContext<'_>) -> bool {
-        let has_quorum = || cx.agreed.quorum(&cx.around()) == Quorum::Held;
-        self.is_agreed_unreachable || self.is_unreachable && !has_quorum()
+    pub(super) fn is_avoided(&self, basis: Basis) -> bool {
+        !basis.standing(self.condition).is_present()
+    }
+
+    /// Whether its condition can change without a change of its own entry, or depends on the basis.
+    pub(super) fn is_unsettled(&self) -> bool {
+        self.condition.is_silent || !self.condition.standing.is_present() || !self.is_admitted
+    }
+
+    /// Whether an instance that has ended stays for now. After a partition, the members on the
+    /// smaller side learn of each other's verdicts before they learn of the next instances.
+    pub(super) fn outlasts_verdict(&mut self, until: Time, cx: &FeatureContext<'_>) -> bool {
+        let Record { name, instance, .. } = &*self.record;
+        let roster = cx.agreed.roster();
+        let verdict = roster.and_then(|roster| roster.verdict(name.as_str(), *instance));
+        if self.condition.is_silent || !matches!(verdict, Some((Verdict::Dead, _))) {
+            return false;
+        }
+        self.is_admitted = false;
+        cx.now < *self.reprieve.get_or_insert(until)
     }
 
     /// How long the endpoints stay after this instance has ended: zero unless its host is still up,

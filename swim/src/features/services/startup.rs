@@ -83,10 +83,6 @@ impl Startup {
         }
     }
 
-    pub(super) fn has_quorum(&self) -> bool {
-        self.has_quorum
-    }
-
     pub(super) fn next_timer(&self) -> Option<Time> {
         self.next
     }

@@ -134,6 +134,7 @@ impl Shards {
         &mut self,
         from: &Requester,
         workers: Vec<(WorkerId, Version)>,
+        limit_ms: Option<u32>,
         cx: &mut LeaseContext<'_>,
     ) -> Option<Response> {
         let table = match &mut self.table {
@@ -143,15 +144,25 @@ impl Shards {
         if Some(from.family) != cx.family {
             return None;
         }
-        let (now, lease) = (cx.now, cx.lease());
-        let mut stale = Vec::new();
+        let (now, lease) = (cx.now, cx.lease_within(limit_ms));
+        let standing = cx.standing(&from.name);
+        let (mut stale, mut outdated) = (Vec::new(), Vec::new());
         for (id, version) in workers {
+            if table
+                .session(&from.name, id)
+                .is_some_and(|it| it.standing != standing)
+            {
+                outdated.push(table.members[&from.name][&id].0.clone());
+            }
             let session = table.session(&from.name, id);
             let session = session.filter(|of| of.process == from.session && now < of.expires);
             match session.filter(|session| session.version == version) {
                 Some(session) => session.extend(now + lease, now),
                 None => stale.push(id),
             }
+        }
+        for group in outdated {
+            self.timers.set(Timer::Plan(group), now);
         }
         cx.note_request(from);
         let lease_ms = millis(lease);
@@ -220,6 +231,9 @@ impl Shards {
                 for (at, reservation) in self.inherited.extract_if(.., is_ours) {
                     group.reserve(&reservation, at);
                 }
+            }
+            for session in group.sessions.values_mut() {
+                session.standing = cx.standing(&session.identity.member);
             }
             group.expire_reservations(now);
             group.review_failures(now);

@@ -1,8 +1,8 @@
 //! A member's exchange with the coordinator: reports when something has changed, and renewals.
 
-use super::message::{Failed, Report, Request, Response, Room, Status, Version};
+use super::message::{Failed, RENEWAL_LIMIT, Report, Request, Response, Room, Status, Version};
 use super::{Purpose, ShardCause, ShardError, Shards, Timer, WorkerId};
-use crate::base::{Time, Token, limits};
+use crate::base::{Fields, Time, Token, limits};
 use crate::features::calls::CallOutcome;
 use crate::features::feature::encode;
 use crate::features::leases::{Lease, LeaseContext, RENEW_AGAIN, RETRY};
@@ -125,12 +125,15 @@ impl Shards {
         self.send_reports(cx);
         let workers = self.local.workers.iter();
         let workers = workers.filter(|(_, worker)| worker.link.is_known && worker.is_alive());
+        let until = workers.clone().filter_map(|(_, worker)| worker.until).max();
+        let limit_ms = cx.renewal_limit_ms(self.local.answered, until);
+        let fields = Fields::default().with(RENEWAL_LIMIT, limit_ms.as_ref());
         let workers: Vec<_> = workers.map(|(id, worker)| (*id, worker.version)).collect();
         if let Some((to, ..)) = cx.leader.clone().filter(|_| !workers.is_empty()) {
             let purpose = Purpose::Renewal(workers.clone(), cx.now);
             let from = cx.requester(&mut self.session);
             let timeout = cx.lease_timeout();
-            let renew = encode(&Request::Renew { from, workers });
+            let renew = [encode(&Request::Renew { from, workers }), fields.trailer()].concat();
             let ticket = cx.request_urgently(&to, (renew, Urgency::Renewal), timeout);
             self.pending_calls.insert(ticket, purpose);
         }
@@ -149,6 +152,7 @@ impl Shards {
         let Ok(Response::Renewed { lease_ms, stale }) = response else {
             return;
         };
+        self.local.answered = cx.now;
         let lease = Lease::new(asked, lease_ms);
         for (id, version) in workers {
             let worker = self.local.workers.get_mut(&id);
@@ -180,6 +184,7 @@ impl Shards {
         let (mut workers, mut must_pause) = (sent.workers.into_iter(), false);
         if let Ok(Response::Reported { lease_ms, statuses }) = response {
             self.local.closed.retain(|id, _| !sent.closed.contains(id));
+            self.local.answered = cx.now;
             let lease = Lease::new(sent.at, lease_ms);
             for (status, id) in statuses.into_iter().zip(workers.by_ref()) {
                 if !self.on_status(id, status, lease, cx) {

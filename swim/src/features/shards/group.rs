@@ -9,6 +9,7 @@ use super::failing_work::{Probation, Trouble};
 use super::message::{Owned, Report, Reservation, Spec, Status, Version};
 use super::planner::Quota;
 use super::{ShardCause, ShardOwner, WaitReason, WorkerId};
+use crate::agreement::Standing;
 use crate::base::{Time, Token};
 use crate::features::leases::{Failure, Requester, millis};
 use crate::members::{Instance, Name};
@@ -99,6 +100,8 @@ pub(super) struct Session {
     pub(super) quota: Option<Quota>,
     pub(super) is_leaving: bool,
     pub(super) is_drained: bool,
+    /// That of its member, as of the last plan.
+    pub(super) standing: Standing,
     /// Why it is not eligible, as of the last plan.
     pub(super) waiting: Option<WaitReason>,
     pub(super) shards: BTreeSet<u32>,
@@ -229,6 +232,7 @@ impl Group {
             quota: None,
             is_leaving: false,
             is_drained: false,
+            standing: Standing::default(),
             waiting: None,
             shards: BTreeSet::new(),
         };

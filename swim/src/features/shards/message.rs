@@ -7,13 +7,16 @@ use super::{
     FailingShard, ShardAnswer, ShardCause, ShardLimit, ShardOwner, ShardQuery, WaitReason, WorkerId,
 };
 use crate::base::bounded::at_most;
-use crate::base::{Retired, Token, limits};
+use crate::base::{Field, Retired, Token, limits};
 pub(super) use crate::features::leases::Room;
 use crate::features::leases::{Failure, Requester};
 use crate::history::Epoch;
 use crate::members::Name;
 
 const SHARDS: usize = limits::GROUP_SHARDS as usize;
+
+/// In a renewal: the longest lease that the sender wants, in milliseconds.
+pub(super) const RENEWAL_LIMIT: Field<u32> = Field::new(1);
 
 /// A request from a member to the coordinator, or from the coordinator to a member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -31,7 +31,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use crate::agreement::Ticket;
-use crate::base::{Binding, Time, Timers, Token};
+use crate::base::{Binding, Fields, Time, Timers, Token};
 use crate::features::calls::CallOutcome;
 use crate::features::feature::{Feature, FeatureContext, decode, encode};
 use crate::features::leases::{FailureKind, LeaseContext, RELEASE_TIME, RESPONSE_TIMEOUT};
@@ -133,7 +133,8 @@ impl Feature for Shards {
         cx: &mut FeatureContext<'_>,
     ) -> Option<Vec<u8>> {
         let cx = &mut LeaseContext::new(cx);
-        let response = match decode(body) {
+        let (request, fields) = Fields::after(body).unzip();
+        let response = match request {
             Some(Request::Report {
                 from,
                 epoch,
@@ -152,7 +153,10 @@ impl Feature for Shards {
                 table.map(|table| table.list_failing(&group, shards, cx.now))
             }
             Some(Request::FailingTotals) => self.active_table(cx).map(|of| of.failing_totals()),
-            Some(Request::Renew { from, workers }) => self.on_renew(&from, workers, cx),
+            Some(Request::Renew { from, workers }) => {
+                let limit_ms = fields.and_then(|fields| fields.get(message::RENEWAL_LIMIT));
+                self.on_renew(&from, workers, limit_ms, cx)
+            }
             Some(Request::Changed { workers }) => {
                 self.on_changed(&workers, cx);
                 Some(Response::Done)
@@ -221,6 +225,7 @@ impl Feature for Shards {
             | Change::Table(_)
             | Change::Quorum
             | Change::AddressTaken { .. }
+            | Change::HostsGone(_)
             | Change::AppGone(_) => {}
         }
     }

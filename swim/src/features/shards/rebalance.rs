@@ -1,6 +1,6 @@
 //! Applies the [`planner`] to a group: who is eligible, and which shards move.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::group::{Group, Holder, Serial};
 use super::message::Version;
@@ -144,7 +144,8 @@ impl Group {
         waiting
     }
 
-    /// Counts the shards of the eligible workers, and revokes those of the others.
+    /// Counts the shards of the eligible workers with the best standing, and revokes those that
+    /// other workers must give up.
     fn census(
         &self,
         waiting: &BTreeMap<Serial, WaitReason>,
@@ -153,11 +154,18 @@ impl Group {
     ) -> Census {
         let eligible = self.sessions.iter();
         let eligible = eligible.filter(|(serial, _)| !waiting.contains_key(serial));
+        let best = eligible.clone().map(|(_, session)| session.standing).min();
         let mut loads: BTreeMap<Serial, Load> = BTreeMap::new();
         let mut by_name: BTreeMap<&Name, Serial> = BTreeMap::new();
+        // Those that keep their shards, but get no others.
+        let mut frozen = BTreeSet::new();
         for (serial, session) in eligible {
-            loads.insert(*serial, Load::default());
-            by_name.insert(&session.identity.worker, *serial);
+            if Some(session.standing) == best {
+                loads.insert(*serial, Load::default());
+                by_name.insert(&session.identity.worker, *serial);
+            } else if !session.standing.yields_shards() {
+                frozen.insert(*serial);
+            }
         }
         let (mut free, mut moving, mut due) = (Vec::new(), 0, Vec::new());
         for (shard, slot) in (0..).zip(&self.slots) {
@@ -171,6 +179,14 @@ impl Group {
                 load.is_on_trial |= probation.is_some_and(|of| of.is_trial(slot));
             }
             match (&slot.holder, displaced) {
+                (
+                    Holder::Owned {
+                        serial,
+                        revoked: None,
+                        ..
+                    },
+                    _,
+                ) if frozen.contains(serial) => {}
                 (Holder::Reserved { worker, until }, _) if now < *until => {
                     if let Some(load) = by_name.get(worker).and_then(|of| loads.get_mut(of)) {
                         match displaced {

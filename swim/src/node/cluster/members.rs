@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use crate::members::{Name, Status};
+use crate::agreement::Attendance;
+use crate::members::{Loss, Name, Status};
 use crate::node::Node;
 use crate::protocol::detection::ContactInfo;
 use crate::protocol::links::LinkInfo;
@@ -72,6 +73,51 @@ impl Node {
             let info = self.membership.describe(member, &self.replica);
             matches!(info.state, State::Unreachable | State::Dead) && !is_dismissed(info.instance)
         })
+    }
+
+    /// What a member has published about its loss, while it is degraded for that. It may also be
+    /// suspect, unreachable or dead.
+    ///
+    /// ```
+    /// # use muster_swim::doctest::*;
+    /// # let (node, _) = founder()?;
+    /// assert_eq!(node.loss("anna").map(|loss| loss.percent), None);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn loss(&self, name: &str) -> Option<Loss> {
+        let member = self.membership.table().get(name)?;
+        member.statement.record.tags.loss().cloned()
+    }
+
+    /// Whether a member was removed, runs as a new instance, and is not yet back in the view.
+    ///
+    /// ```
+    /// # use muster_swim::doctest::*;
+    /// # let (node, _) = founder()?;
+    /// assert!(!node.awaits_readmission("anna"));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn awaits_readmission(&self, name: &str) -> bool {
+        let held = self.membership.table().get(name).map(|it| &it.statement);
+        held.is_some_and(|held| {
+            let attendance = self.replica.standing_of(held).attendance;
+            held.status != Status::Left
+                && matches!(attendance, Attendance::Returning | Attendance::Lost)
+        })
+    }
+
+    /// Whether this member gets answers from the others, although none reaches it at its advertised
+    /// address. That is typical of NAT.
+    ///
+    /// ```
+    /// # use muster_swim::doctest::*;
+    /// # let (node, _) = founder()?;
+    /// assert!(!node.is_address_unreachable());
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn is_address_unreachable(&self) -> bool {
+        self.detection
+            .is_address_unreachable(&self.shared.config, self.shared.now)
     }
 
     /// The members whose state is not [`State::Alive`]. This is much faster than

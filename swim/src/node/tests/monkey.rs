@@ -157,6 +157,8 @@ impl Monkey {
                 | Message::Wrong { .. }
                 | Message::Coordinator(_)
                 | Message::Call(_)
+                | Message::LossQuery { .. }
+                | Message::LossAnswer { .. }
                 | Message::BeatAck { .. } => None,
             });
         let Some((to, seq, target)) = pings.clone().nth(back) else {

@@ -204,6 +204,8 @@ pub(super) fn pinged(message: &Message) -> Option<(u32, Instance)> {
         | Message::Wrong { .. }
         | Message::Coordinator(_)
         | Message::Call(_)
+        | Message::LossQuery { .. }
+        | Message::LossAnswer { .. }
         | Message::BeatAck { .. } => None,
     }
 }

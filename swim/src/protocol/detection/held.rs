@@ -28,7 +28,11 @@ impl HeldProber {
             Timer::Round(seq) => probes
                 .get(*seq)
                 .is_some_and(|round| round.stage != Stage::Indirect),
-            Timer::Halfway(_) | Timer::Overdue | Timer::Relay(_) | Timer::Reconnect => {
+            Timer::Halfway(_)
+            | Timer::Overdue
+            | Timer::Relay(_)
+            | Timer::Reconnect
+            | Timer::Sample => {
                 return false;
             }
         };

@@ -1,13 +1,16 @@
 //! Failure detection: whom to probe when, and what an unanswered probe leads to (design: Watching).
 //! The round-trip times and suspicion timeouts that it uses are in [`members`](crate::members).
 
+mod address;
 mod contacts;
 mod expected;
 mod heartbeats;
 #[cfg(feature = "sim")]
 mod held;
+mod hosts;
 mod isolation;
 mod late;
+mod loss;
 mod probes;
 mod reconnect;
 mod relay;
@@ -25,9 +28,11 @@ use self::expected::Expected;
 use self::probes::{Answer, Probes};
 use self::relayed::Relays;
 use crate::agreement::Input as ToReplica;
-use crate::base::{Config, Lifecycle, NotifySuspects, Rng, StreamId, Time, Timers};
+use crate::base::{
+    Config, Lifecycle, NotifySuspects, Rng, Role, StreamEnd, StreamId, Time, Timers,
+};
 use crate::members::{Instance, Name, NameHash, Table};
-use crate::runtime::{Context, Deadline, Effect, Health, LinkBreak, ToDetection};
+use crate::runtime::{Context, Deadline, Effect, Health, LinkBreak, StreamEvent, ToDetection};
 use crate::wire::updates::Notice;
 use crate::wire::{Frame, Header, Message, Refusal};
 pub use contacts::ContactInfo;
@@ -54,6 +59,8 @@ enum Timer {
     Relay(u32),
     /// The next attempt to reach a lost member.
     Reconnect,
+    /// The next sample of this member's loss.
+    Sample,
 }
 
 /// An instance that closed a link cleanly.
@@ -76,6 +83,9 @@ pub(crate) struct Detection {
     expected: Expected,
     contacts: Contacts,
     isolation: Isolation,
+    address: address::Address,
+    loss: loss::LossMeter,
+    hosts: hosts::HostChecks,
     /// The members that closed a link and have not answered since. Usually there are none.
     closed: BTreeMap<Name, Closed>,
     /// The earliest time for the next probe ahead of a heartbeat.
@@ -106,6 +116,9 @@ impl Detection {
             expected: Expected::new(config.rings),
             contacts: Contacts::default(),
             isolation: Isolation::default(),
+            address: address::Address::new(now),
+            loss: loss::LossMeter::default(),
+            hosts: hosts::HostChecks::default(),
             closed: BTreeMap::new(),
             next_early_probe: now,
             next_notice: now,
@@ -140,6 +153,8 @@ impl Detection {
             ToDetection::HostFailed(name) => self.probe_early(&name, cx),
             ToDetection::SuccessorLost(rings) => self.on_successor_lost(&rings, cx),
             ToDetection::Refuted => self.doubt_self(1, cx),
+            ToDetection::CheckAddress => self.check_address(cx),
+            ToDetection::CheckHost(name) => self.hosts.check(&name, cx),
             ToDetection::LinkBroken(name, instance, how) => {
                 self.on_link_broken(&name, instance, how, cx)
             }
@@ -155,6 +170,7 @@ impl Detection {
             cx.emit(ToReplica::ResumeReports);
         }
         if let Some(from) = from {
+            self.address.heard = Some(cx.now);
             self.contacts.note_heard(from, cx.members.rings(), cx.now);
         }
     }
@@ -167,6 +183,9 @@ impl Detection {
         is_superseded: bool,
         cx: &mut Context<'_>,
     ) {
+        if matches!(message, Message::Ping { .. } | Message::Beat { .. }) {
+            self.note_pinged(cx);
+        }
         match *message {
             Message::Beat { seq, target, ring } if !is_superseded => {
                 let next_ms = self.schedule_predecessor(ring, header, cx);
@@ -194,11 +213,37 @@ impl Detection {
                 self.relay(seq, target, (NameHash::of(header.from), from), cx);
             }
             Message::Wrong { seq } => self.on_wrong_instance(seq, header, from, cx),
+            Message::LossQuery { seq } => {
+                self.on_loss_query(seq, (NameHash::of(header.from), from), cx)
+            }
+            Message::LossAnswer { seq, percent } => {
+                self.loss.on_answer(seq, header.from, percent, cx.now)
+            }
             Message::PingRequest { .. }
             | Message::Gossip
             | Message::Coordinator(_)
             | Message::Call(_) => {}
         }
+    }
+
+    /// A stream that only has to connect has done so, or has ended.
+    pub(crate) fn handle_connection(
+        &mut self,
+        role: Role,
+        stream: StreamId,
+        event: &StreamEvent<'_>,
+        cx: &mut Context<'_>,
+    ) {
+        let has_replied = matches!(
+            event,
+            StreamEvent::Connected | StreamEvent::Closed(StreamEnd::Refused)
+        );
+        if role == Role::HostCheck {
+            self.hosts.on_end(stream, has_replied);
+        } else if has_replied {
+            self.loss.on_reply(stream);
+        }
+        cx.streams().close(stream);
     }
 
     pub(crate) fn next_timer(&self) -> Option<Deadline> {
@@ -209,6 +254,7 @@ impl Detection {
             Timer::Round(_) => "round",
             Timer::Relay(_) => "relay",
             Timer::Reconnect => "reconnect",
+            Timer::Sample => "sample",
         })
     }
 
@@ -253,6 +299,7 @@ impl Detection {
             }
         }
         self.unanswered.clear();
+        self.loss.handle_lateness(late, cx.now);
         self.expected.postpone(late);
         self.timers.catch_up(cx.now);
     }
@@ -279,6 +326,7 @@ impl Detection {
             Timer::Round(seq) => self.on_round_timeout(seq, cx),
             Timer::Relay(seq) => self.on_relay_timeout(seq, cx),
             Timer::Reconnect => self.reconnect(cx),
+            Timer::Sample => self.on_sample_due(cx),
         }
     }
 

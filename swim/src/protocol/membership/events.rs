@@ -48,7 +48,7 @@ impl Membership {
             Status::Alive if held_status != Some(Status::Alive) => {
                 (Some(EventKind::Reachable), updated)
             }
-            Status::Alive => (updated, None),
+            Status::Alive => (None, updated),
             Status::Unreachable if held_status == Some(Status::Unreachable) => (updated, None),
             Status::Unreachable => {
                 let by = self.me.name.clone();
@@ -62,7 +62,10 @@ impl Membership {
             Status::Left => (verdict.or(unreachable(UnreachableCause::Goodbye)), None),
             Status::Suspect => (None, None),
         };
-        for kind in first.into_iter().chain(second) {
+        let change = held
+            .as_ref()
+            .and_then(|held| loss_event(held, &info, &member.statement, cx));
+        for kind in first.into_iter().chain(change).chain(second) {
             cx.report(info.clone(), kind);
         }
         if held.is_none() {
@@ -83,6 +86,30 @@ impl Membership {
         if cx.agreed.coordinator_name(&self.around(cx)).as_ref() == Some(&info.name) {
             cx.report(info.clone(), EventKind::CoordinatorChanged);
         }
+    }
+}
+
+/// The event for a member whose record has gained a loss, or has lost it.
+fn loss_event(
+    before: &Statement,
+    info: &MemberInfo,
+    after: &Statement,
+    cx: &Context<'_>,
+) -> Option<EventKind> {
+    let has_loss = |statement: &Statement| statement.record.tags.loss().is_some();
+    let entry = cx
+        .agreed
+        .roster()
+        .and_then(|roster| roster.entry(info.name.as_str()));
+    let is_marked = entry.is_some_and(|entry| entry.instance == info.instance && entry.degraded);
+    if is_marked || has_loss(before) == has_loss(after) {
+        None
+    } else if info.state == State::Degraded {
+        Some(EventKind::Degraded { evidence: None })
+    } else {
+        // A member that was not alive is reported as reachable anyway.
+        (info.state == State::Alive && before.status == Status::Alive)
+            .then_some(EventKind::Reachable)
     }
 }
 

@@ -8,7 +8,7 @@ use super::{Context, Membership, Timer, apps, notify_catalog, notify_coordinator
 use crate::agreement::Input as ToReplica;
 use crate::base::Lifecycle;
 use crate::members::{
-    Apps, Incarnation, Instance, Intent, Name, Profile, Rank, Record, Statement, Status, Tags,
+    Apps, Incarnation, Instance, Intent, Loss, Name, Profile, Rank, Record, Statement, Status, Tags,
 };
 use crate::runtime::{
     AppDownCause, Change, EventKind, Priority, RemovedCause, ToDetection, ToParticipation,
@@ -33,7 +33,7 @@ impl Membership {
     /// The record of a leaving member is final.
     pub(crate) fn set_tags(&mut self, tags: Tags, cx: &mut Context<'_>) {
         let tags = tags.visible().with_summary(self.me.tags.summary());
-        let tags = self.with_profile(&tags, cx);
+        let tags = self.with_profile(&tags.with_loss(self.me.tags.loss()), cx);
         if self.stays(cx) && self.me.tags != tags {
             self.me.tags = tags;
             self.publish(self.me.incarnation.next(), cx);
@@ -69,6 +69,13 @@ impl Membership {
             self.me.tags = tags;
             self.publish(self.me.incarnation.next(), cx);
             spread(&self.me.name, Priority::Urgent, cx);
+        }
+    }
+
+    pub(super) fn set_loss(&mut self, loss: Option<&Loss>, cx: &mut Context<'_>) {
+        if self.stays(cx) && self.me.tags.loss() != loss {
+            self.me.tags = self.me.tags.with_loss(loss);
+            self.publish_urgently(cx);
         }
     }
 
@@ -116,9 +123,30 @@ impl Membership {
         if rank.status != Status::Alive {
             self.unnoticed_pause = None;
         }
-        if rank <= Rank::new(self.me.instance, self.me.incarnation, Status::Alive) {
+        if !self.is_outranked_by(rank) {
             return;
         }
+        if cx.local.is_unaddressed && matches!(rank.status, Status::Suspect | Status::Unreachable) {
+            self.unrefuted = self.unrefuted.max(Some(rank));
+            return cx.emit(ToDetection::CheckAddress);
+        }
+        self.outrank(rank, cx);
+    }
+
+    pub(super) fn on_addressed(&mut self, cx: &mut Context<'_>) {
+        if let Some(rank) = self.unrefuted.take()
+            && self.stays(cx)
+            && self.is_outranked_by(rank)
+        {
+            self.outrank(rank, cx);
+        }
+    }
+
+    fn is_outranked_by(&self, rank: Rank) -> bool {
+        rank > Rank::new(self.me.instance, self.me.incarnation, Status::Alive)
+    }
+
+    fn outrank(&mut self, rank: Rank, cx: &mut Context<'_>) {
         cx.stats.refutations += u64::from(rank.status != Status::Alive);
         if matches!(rank.status, Status::Suspect | Status::Unreachable) {
             cx.emit(ToDetection::Refuted);

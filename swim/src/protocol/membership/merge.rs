@@ -184,6 +184,9 @@ impl Membership {
             None => Priority::Newcomer,
             Some(before) if before.record.apps != held.record.apps => Priority::Urgent,
             Some(before) if before.record.tags.summary() != summary => Priority::Urgent,
+            Some(before) if before.record.tags.loss() != held.record.tags.loss() => {
+                Priority::Urgent
+            }
             Some(before) if held.differs_only_in_status(before) => Priority::Belief,
             Some(_) => Priority::Normal,
         };

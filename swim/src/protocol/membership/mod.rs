@@ -19,7 +19,9 @@ use hashbrown::HashMap;
 use crate::agreement::{Input as ToReplica, NodeState, Replica, state_with_verdict};
 use crate::base::{Rng, Time, Timers};
 use crate::history::{Verdict, View};
-use crate::members::{Apps, Instance, Member, Name, Record, Records, Statement, Status, Table};
+use crate::members::{
+    Apps, Instance, Member, Name, Rank, Record, Records, Statement, Status, Table,
+};
 use crate::runtime::context::MembershipContext as Context;
 use crate::runtime::{Change, Deadline, EventKind, MemberInfo, Priority, ToGossip, ToMembership};
 pub use health_check::{CheckResult, Thresholds};
@@ -56,6 +58,8 @@ pub(crate) struct Membership {
     published: Option<Time>,
     /// When its last long pause ended, unless it has heard of a suspicion since.
     unnoticed_pause: Option<Time>,
+    /// A suspicion of this member that it refutes once it is pinged.
+    unrefuted: Option<Rank>,
     /// The last instance of this node that was in the view, until its removal is reported.
     admitted_as: Option<Instance>,
     /// An instance of an earlier process that has left without a verdict.
@@ -82,6 +86,7 @@ impl Membership {
             unrecorded: HashMap::new(),
             published: None,
             unnoticed_pause: None,
+            unrefuted: None,
             admitted_as: None,
             departure: None,
             removed_at: None,
@@ -148,6 +153,8 @@ impl Membership {
             ToMembership::NameTaken(addr, instance) => self.on_name_taken(addr, instance, cx),
             ToMembership::Leave => self.leave(cx),
             ToMembership::Holds(token, is_held) => self.set_held(token, is_held, cx),
+            ToMembership::SetLoss(loss) => self.set_loss(loss.as_ref(), cx),
+            ToMembership::Addressed => self.on_addressed(cx),
             ToMembership::AnnounceStop => self.announce_stop(cx),
             ToMembership::Retire => self.unlist_permanently(cx),
             ToMembership::UnrecordedApps(name, instance, apps) => {

@@ -53,6 +53,9 @@ impl Membership {
         if cut.leader.is_some() {
             cx.emit(Change::Coordinator);
         }
+        if let Some(members) = cut.gone_hosts() {
+            cx.emit(Change::HostsGone(members));
+        }
     }
 
     /// A whole roster has replaced the previous one.

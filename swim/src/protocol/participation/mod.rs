@@ -146,6 +146,8 @@ impl Participation {
             | Message::Beat { .. }
             | Message::BeatAck { .. }
             | Message::Call(_)
+            | Message::LossQuery { .. }
+            | Message::LossAnswer { .. }
             | Message::Nack { .. }
             | Message::PingRequest { .. }
             | Message::Gossip

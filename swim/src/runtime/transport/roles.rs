@@ -6,6 +6,15 @@ use crate::base::{Role, limits};
 use crate::wire::FrameKind;
 
 impl Role {
+    /// A connection that takes longer has lost a packet, or is slow: TCP repeats a SYN after a
+    /// second (RFC 6298 section 2.1).
+    pub(crate) const FIRST_SYN: Duration = Duration::from_millis(800);
+
+    /// Whether the peer's kernel gives the whole answer, so that no handshake follows.
+    pub(super) fn only_connects(self) -> bool {
+        matches!(self, Role::Sample | Role::HostCheck)
+    }
+
     /// Whether a frame of this kind may arrive. It is checked before the frame is buffered.
     pub(crate) fn expects(self, kind: FrameKind) -> bool {
         use FrameKind as Kind;
@@ -26,7 +35,7 @@ impl Role {
             Role::Seed | Role::Pull => &[Kind::State, Kind::Keys, Kind::Refuse],
             Role::Pulled => &[Kind::State, Kind::Keys],
             Role::CatchUp => &[Kind::Cuts, Kind::Roster, Kind::Keys, Kind::Refuse],
-            Role::ConsensusOut => &[],
+            Role::ConsensusOut | Role::Sample | Role::HostCheck => &[],
             Role::ConsensusIn => &[Kind::Consensus],
             Role::LinkOut => &[Kind::Linked, Kind::Unlink, Kind::LinkEnd, Kind::Refuse],
             Role::LinkIn => &[Kind::Unlink, Kind::LinkEnd],
@@ -41,6 +50,10 @@ impl Role {
     pub(super) fn idle_timeout(self, slowest_answer: Duration) -> Duration {
         if matches!(self, Role::KeyOffer(_)) {
             limits::KEY_TIMEOUT.max(slowest_answer)
+        } else if self == Role::Sample {
+            Role::FIRST_SYN
+        } else if self == Role::HostCheck {
+            Role::FIRST_SYN.max(slowest_answer)
         } else if self == Role::NameCheck {
             limits::HOLDER_TIMEOUT
         } else {

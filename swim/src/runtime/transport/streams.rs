@@ -177,7 +177,8 @@ impl Streams<'_> {
 
     /// Starts the handshake. Returns whether none is needed, so that the stream is ready.
     pub(crate) fn connected(&mut self, stream: StreamId, crypto: &mut Crypto) -> bool {
-        let Some(open) = self.transport.open.get_mut(&stream) else {
+        let open = self.transport.open.get_mut(&stream);
+        let Some(open) = open.filter(|open| !open.role.only_connects()) else {
             return false;
         };
         let key = if let Role::KeyOffer(position) = open.role {

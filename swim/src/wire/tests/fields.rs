@@ -67,6 +67,7 @@ pub(super) fn samples() -> Vec<(String, Frame)> {
         }),
         reserved_slots: Some([Some((ShortName::of(&name("n3")), VoterId(3))), None]),
         dismissed: Some(name("n2")),
+        gone_hosts: None,
     };
     let instance = Instance(5);
     let mut cut = crate::history::Cut::of(
@@ -115,6 +116,21 @@ pub(super) fn samples() -> Vec<(String, Frame)> {
                 cluster: name("muster"),
                 record: Record {
                     tags: Tags::default().with_stopping(true),
+                    ..golden::record_ipv4()
+                },
+                buckets: vec![0],
+            },
+        ),
+        (
+            "pull-loss",
+            Frame::Pull {
+                cluster: name("muster"),
+                record: Record {
+                    tags: Tags::default().with_loss(Some(&crate::Loss {
+                        percent: 72,
+                        is_severe: true,
+                        peers: vec![name("n3")],
+                    })),
                     ..golden::record_ipv4()
                 },
                 buckets: vec![0],

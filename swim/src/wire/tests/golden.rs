@@ -141,7 +141,9 @@ fn message_after(message: &Message) -> Option<Message> {
         }
         Message::Beat { .. } => Some(Message::BeatAck { seq: 0, next_ms: 0 }),
         Message::BeatAck { .. } => Some(call_part(Route::Direct, PartKind::Answer)),
-        Message::Call(_) => None,
+        Message::Call(_) => Some(Message::LossQuery { seq: 0 }),
+        Message::LossQuery { .. } => Some(Message::LossAnswer { seq: 0, percent: 0 }),
+        Message::LossAnswer { .. } => None,
     }
 }
 
@@ -189,6 +191,11 @@ fn message_samples(message: &Message) -> (&'static str, Vec<(String, Message)>) 
         Message::BeatAck { .. } => {
             let next_ms = 4_400;
             ("beat-ack", plain(Message::BeatAck { seq, next_ms }))
+        }
+        Message::LossQuery { .. } => ("loss-query", plain(Message::LossQuery { seq })),
+        Message::LossAnswer { .. } => {
+            let percent = 36;
+            ("loss-answer", plain(Message::LossAnswer { seq, percent }))
         }
         Message::Call(_) => {
             let topic = || name("muster.locks");

@@ -47,8 +47,6 @@ pub(super) enum Cause {
     Unclear,
     /// The process does not respond, and has `stall_timeout` to recover.
     Stalled,
-    /// The subject is degraded.
-    Degraded,
     /// The host does not respond, and has the outage tolerance to recover.
     Unreachable,
 }
@@ -594,14 +592,7 @@ impl Case {
             self.is_in_flux(),
             "the cached flag of {name} is stale"
         );
-        match &self.stage {
-            Stage::Doubted { .. } => assert!(self.degraded.is_none()),
-            Stage::Recess { cause, .. } => assert!(
-                *cause != Cause::Degraded || self.degraded.is_some(),
-                "a case waits as degraded, but its subject is not degraded"
-            ),
-            Stage::Inquiry { .. } | Stage::Convicted { .. } | Stage::Decided { .. } => {}
-        }
+        assert!(!matches!(self.stage, Stage::Doubted { .. }) || self.degraded.is_none());
     }
 }
 

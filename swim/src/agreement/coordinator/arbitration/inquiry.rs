@@ -6,7 +6,7 @@ use super::case::{Case, Cause, Stage};
 use super::weights::CORROBORATED;
 use super::{Arbitration, Order, ProbePlan, hold};
 use crate::base::{Time, limits};
-use crate::history::{Finding, Impairment, Reason};
+use crate::history::Finding;
 use crate::members::{Instance, Name};
 
 /// How long to wait for reports of an exited process. Buddies with a link to it know within a round
@@ -65,7 +65,6 @@ impl Arbitration {
         health: u8,
         now: Time,
     ) -> bool {
-        let trusted = *by == self.me || self.trust.refuted(by, now).is_none();
         let first_inquiry = self.first_inquiry(now);
         let case = self
             .cases
@@ -74,9 +73,6 @@ impl Arbitration {
         if !case.accuse(by, finding, health, now) {
             self.dropped += 1;
             return false;
-        }
-        if trusted && let Some(degraded) = &mut case.degraded {
-            degraded.trouble = now;
         }
         let corroborated = case.unreached_by() >= CORROBORATED;
         match &mut case.stage {
@@ -88,7 +84,6 @@ impl Arbitration {
             Stage::Recess { until, cause } => {
                 let hasten = match cause {
                     Cause::Disputed | Cause::Unclear => true,
-                    Cause::Degraded => trusted,
                     Cause::Stalled | Cause::Unreachable => false,
                 };
                 if hasten {
@@ -192,12 +187,7 @@ impl Arbitration {
         if case.degraded.is_some() {
             // A refutation shows that the process runs, but not that it is reachable.
             (case.stall_deadline, case.last_inquiry_at) = (None, None);
-            let may_be_back = match &case.stage {
-                Stage::Recess { .. } => case.impairment() != Some(Impairment::Disputed),
-                Stage::Convicted { reason, .. } => *reason != Some(Reason::DegradedTooLong),
-                Stage::Doubted { .. } | Stage::Inquiry { .. } | Stage::Decided { .. } => false,
-            };
-            if may_be_back {
+            if matches!(case.stage, Stage::Recess { .. } | Stage::Convicted { .. }) {
                 self.begin(subject, false, now);
             }
             return;

@@ -8,7 +8,7 @@
 //! 1. `on_report` opens a case, and `plan_probes` supplies its witnesses. They may already be
 //!    probing, since `on_missed_ack` (see `early`).
 //! 2. `on_probe_report` records their results. The inquiry closes when all have answered, or at its
-//!    deadline. The subject is then cleared, probed again, marked as degraded, or convicted.
+//!    deadline. The subject is then cleared, probed again, or convicted.
 //! 3. `hold` delays a conviction while other cases are close to a decision, and then emits
 //!    `Order::Decide`.
 //! 4. A silent host goes through these steps twice: it is marked as unreachable, and is convicted
@@ -104,7 +104,7 @@ pub(crate) enum Ruling {
         instance: Instance,
         evidence: Arc<Evidence>,
     },
-    /// Only some members can reach it, or none. The reason in the evidence says which.
+    /// No member can reach it, so it is marked as unreachable.
     Degrade {
         name: Name,
         instance: Instance,
@@ -142,10 +142,6 @@ pub(crate) struct Arbitration {
     witness_timeout: Duration,
     /// The round trip to the slowest subject.
     round_trip: Duration,
-    /// The round trip to the slowest accuser in a dispute.
-    accuser_round_trip: Duration,
-    /// The round trip of an accuser whose link has become slow since it was last measured.
-    unmeasured_round_trip: Duration,
     stall_timeout: Duration,
     outage: OutageTiming,
     /// The minimum duration of a failed probe round: the wait for the ack, then for relays and a
@@ -176,8 +172,6 @@ impl Arbitration {
             me: me.clone(),
             witness_timeout,
             round_trip: Duration::ZERO,
-            accuser_round_trip: Duration::ZERO,
-            unmeasured_round_trip: Duration::ZERO,
             stall_timeout: config.stall_timeout,
             outage: OutageTiming::new(config),
             round: shortest + (shortest * 4).min(config.probe_timeout_max),
@@ -202,11 +196,6 @@ impl Arbitration {
         config: &ProtocolSettings,
     ) {
         self.follow_tolerance(config);
-        let disputed = self.cases.values().filter(|case| case.disputes > 0);
-        let accusers = disputed.flat_map(Case::accusers);
-        let slowest = accusers.map(|name| round_trip(name).expected()).max();
-        self.accuser_round_trip = slowest.unwrap_or_default().min(config.longest_probe());
-        self.unmeasured_round_trip = config.slowest_answer();
         let subjects = self.cases.keys().chain(self.candidates.names());
         let slowest = subjects
             .map(round_trip)

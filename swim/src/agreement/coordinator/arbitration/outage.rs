@@ -81,8 +81,6 @@ impl Arbitration {
             .get_or_insert(outage.last_inquiry(confirmed));
         if is_last {
             self.convict(subject, FailureKind::CutOff, Reason::Unreached, now);
-        } else if case.is_degraded_too_long(outage.tolerance, now) {
-            self.convict(subject, FailureKind::CutOff, Reason::DegradedTooLong, now);
         } else if case.impairment() == Some(Impairment::Unreachable) {
             self.await_answer(subject, now);
         } else {
@@ -98,7 +96,7 @@ impl Arbitration {
             .filter_map(|name| self.cases[name].last_inquiry_at)
             .max();
         for subject in subjects {
-            self.degrade(subject, Impairment::Unreachable, now);
+            self.degrade(subject, now);
             if let Some(case) = self.cases.get_mut(subject) {
                 case.last_inquiry_at = case.last_inquiry_at.and(latest);
             }

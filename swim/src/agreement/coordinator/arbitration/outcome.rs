@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::case::{Case, Cause, Observation, Stage};
 use super::inquiry::RECESS;
-use super::weights::{self, CORROBORATED, Discounts, FIRST_REPORTERS, FailureKind, Outcome, Tally};
+use super::weights::{self, Discounts, FIRST_REPORTERS, FailureKind, Outcome, Tally};
 use super::{Arbitration, Ruling, hold};
 use crate::base::Time;
 use crate::history::{Evidence, Reason};
@@ -75,13 +75,7 @@ impl Arbitration {
             }
             // The host may report between inquiries that the process has exited.
             Stage::Recess { .. } => (false, refused),
-            Stage::Convicted { reason, .. } => {
-                let too_long = *reason == Some(Reason::DegradedTooLong)
-                    && outcome == Outcome::Disputed
-                    && tally.unreached_by >= CORROBORATED;
-                let stands = outcome == Outcome::Unreached || too_long;
-                (!stands, false)
-            }
+            Stage::Convicted { .. } => (outcome != Outcome::Unreached, false),
             Stage::Doubted { .. } | Stage::Decided { .. } => return,
         };
         if close {
@@ -96,9 +90,11 @@ impl Arbitration {
         let Some(case) = self.cases.get_mut(subject) else {
             return;
         };
+        // A member that refutes again while nobody reaches its host can only send.
+        let only_sends = case.disputes > 0 && tally.kind() == FailureKind::CutOff;
         let outcome = match outcome {
             // The subject refuted the suspicion, so a conviction needs another inquiry.
-            Outcome::Unreached if case.refuted => Outcome::Disputed,
+            Outcome::Unreached if case.refuted && !only_sends => Outcome::Disputed,
             Outcome::Unreached if tally.is_sparse() && !hold::voters_agree(case) => {
                 Outcome::Unclear
             }
@@ -110,9 +106,6 @@ impl Arbitration {
         }
         if matches!(outcome, Outcome::Reached | Outcome::Disputed) {
             case.last_inquiry_at = None;
-        }
-        if let Some(degraded) = &mut case.degraded {
-            degraded.note_outcome(outcome, &tally, now);
         }
         match outcome {
             Outcome::Unclear => case.unclear = case.unclear.saturating_add(1),
@@ -139,7 +132,7 @@ impl Arbitration {
                 self.convict(subject, tally.kind(), Reason::Unreached, now);
             }
             Outcome::Reached => self.close_reached(subject, now),
-            Outcome::Disputed => self.close_disputed(subject, tally, now),
+            Outcome::Disputed => self.close_disputed(subject, now),
             Outcome::Unclear => self.pause(subject, now),
         }
     }

@@ -106,15 +106,6 @@ impl Tally {
         self.stalled + self.cut_off + self.refused
     }
 
-    /// The weight in favour of removing a degraded member. A process that answers the coordinator
-    /// is not stalled, so an observer that finds it stalled is slow itself.
-    pub(super) fn against_degraded(&self) -> u32 {
-        match self.own {
-            Some(true) => self.cut_off + self.refused,
-            Some(false) | None => self.unreached(),
-        }
-    }
-
     /// Whether a host seems cut off, but most observers are silent themselves. The network
     /// may then be losing everyone's packets (design: Accuracy).
     pub(super) fn is_sparse(&self) -> bool {

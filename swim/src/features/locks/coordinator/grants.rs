@@ -32,7 +32,7 @@ impl Coordinator {
         let stands = wants.into_iter().map(|want| {
             let name = want.0.name.clone();
             let stand = self.on_want(sender, want, cx);
-            self.move_if_drained(&name, cx);
+            self.move_if_due(&name, cx);
             stand
         });
         Response::Stand {
@@ -62,7 +62,7 @@ impl Coordinator {
         if let Some(holder) = holder.filter(|holder| holder.by.is(from, want.request)) {
             // The request is repeated because the response was lost.
             let token = holder.token;
-            return match self.on_renew(from, vec![token], cx).pop() {
+            return match self.on_renew(from, vec![token], cx.lease(), cx).pop() {
                 None => Stand::Held(token),
                 Some((_, cause)) => Stand::Lost(cause),
             };
@@ -287,9 +287,10 @@ impl Coordinator {
         &mut self,
         from: &Requester,
         tokens: Vec<Token>,
+        lease: Duration,
         cx: &mut LeaseContext<'_>,
     ) -> Vec<(Token, LostCause)> {
-        let expires = cx.now + cx.lease();
+        let (expires, standing) = (cx.now + lease, cx.standing(&from.name));
         let (count, mut lost) = (tokens.len(), Vec::new());
         for token in tokens {
             let table = self.table();
@@ -322,8 +323,11 @@ impl Coordinator {
                 // Repeated with each renewal, because the member may have restarted.
                 self.notify_of_move(&name, cx);
             }
+            if standing.yields_locks() {
+                self.move_if_due(&name, cx);
+            }
         }
-        if lost.len() < count && !cx.can_serve(&from.name) {
+        if lost.len() < count && !standing.is_present() {
             // A lease can outlast a verdict. Until its holder is readmitted, the lock neither
             // passes on nor has a listed endpoint.
             cx.emit(crate::agreement::Input::Needed(from.name.clone()));

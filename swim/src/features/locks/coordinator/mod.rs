@@ -163,10 +163,17 @@ impl Coordinator {
             Request::Renew { tokens, .. } if self.table().awaits_claims(&tokens, cx.now) => {
                 Response::Refused(Refusal::NotLeading)
             }
-            Request::Renew { from, tokens } => Response::Renewed {
-                lease_ms,
-                lost: self.on_renew(&from, tokens, cx),
-            },
+            Request::Renew {
+                from,
+                tokens,
+                limit_ms,
+            } => {
+                let lease = cx.lease_within(limit_ms);
+                Response::Renewed {
+                    lease_ms: millis(lease),
+                    lost: self.on_renew(&from, tokens, lease, cx),
+                }
+            }
             Request::Free {
                 from,
                 name,

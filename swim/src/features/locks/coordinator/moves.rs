@@ -13,8 +13,8 @@ use crate::features::locks::message::{Refusal, Request, Response, encode};
 use crate::features::locks::{LockEntryKind, Token};
 use crate::members::Name;
 
-/// How long a holder on a drained member may take to stop, unless it or the grace needs longer.
-const DRAIN_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long a holder may take to stop in an automatic move, unless it or the grace needs longer.
+const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A move that has not begun yet.
 #[derive(Clone, Debug)]
@@ -35,10 +35,10 @@ impl Order {
 }
 
 impl Coordinator {
-    /// Moves a lock that is held on a drained member, if another member waits for it.
-    pub(super) fn move_if_drained(&mut self, name: &Name, cx: &mut LeaseContext<'_>) {
+    /// Moves a lock off a member that is drained or cannot work, if another member waits for it.
+    pub(super) fn move_if_due(&mut self, name: &Name, cx: &mut LeaseContext<'_>) {
         let table = self.table();
-        if table.must_drain(name)
+        if table.must_move(name, cx)
             && let Some(holder) = table.holder(name)
         {
             let asker = Asker {
@@ -47,7 +47,7 @@ impl Coordinator {
             };
             let (name, token) = (name.clone(), holder.token);
             let own = Duration::from_millis(holder.by.terms.stop_ms.unwrap_or(0).into());
-            let timeout = DRAIN_TIMEOUT.max(cx.config.termination_grace).max(own);
+            let timeout = STOP_TIMEOUT.max(cx.config.termination_grace).max(own);
             self.find_successor(
                 Order {
                     name,
@@ -114,7 +114,7 @@ impl Coordinator {
             return self.find_successor(order, cx);
         }
         let to = lock.waiting[&place].requester.name.clone();
-        if order.asker.offer.is_none() && !table.must_drain(&order.name) {
+        if order.asker.offer.is_none() && !table.must_move(&order.name, cx) {
             return;
         }
         // The timeout counts from the notice, for which an outage may take most of a lease.
@@ -177,10 +177,20 @@ impl Coordinator {
 }
 
 impl Table {
-    /// Whether a lock is held on a drained member, and is not being moved yet.
-    fn must_drain(&mut self, name: &Name) -> bool {
-        let moved = self.entries.get(Kind::Move, name).map(|of| of.entry.token);
-        self.holder(name)
-            .is_some_and(|of| of.by.is_drained && Some(of.token) != moved)
+    /// Whether a lock must leave its member, and is not being moved yet.
+    fn must_move(&mut self, name: &Name, cx: &LeaseContext<'_>) -> bool {
+        let moved = self.entries.get(Kind::Move, name).map(|it| it.entry.token);
+        let Some(holder) = self.holder(name).filter(|it| Some(it.token) != moved) else {
+            return false;
+        };
+        if holder.by.is_drained {
+            return true;
+        }
+        // A cron run that is moved is only interrupted, and no other member would repeat it.
+        let standing = cx.standing(&holder.by.requester.name);
+        standing.yields_locks()
+            && !holder.by.terms.is_cron
+            && self.paused_ms(name, cx) == 0
+            && self.has_better_waiter(name, standing, cx)
     }
 }

@@ -142,7 +142,7 @@ impl Table {
         all.map(|of| of.as_pause(cx.table_clock())).collect()
     }
 
-    fn paused_ms(&self, name: &Name, cx: &LeaseContext<'_>) -> u32 {
+    pub(super) fn paused_ms(&self, name: &Name, cx: &LeaseContext<'_>) -> u32 {
         self.entries
             .get(Kind::Pause, name)
             .map_or(0, |of| of.as_pause(cx.table_clock()).left_ms)

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::moves::Order;
 use super::table::{Grant, Lock, Past, Table, Waiter};
+use crate::agreement::Standing;
 use crate::base::{Time, limits};
 use crate::features::leases::{Failure, LeaseContext};
 use crate::features::locks::entry::Kind;
@@ -45,12 +46,14 @@ impl Table {
             let (member, terms) = (&waiter.requester.name, &waiter.terms);
             let last = past.into_iter().flatten().find(|of| of.member == *member);
             let reported = |ms: u32| Duration::from_millis(ms.into()) + cx.now.since(waiter.heard);
+            let standing = cx.standing(member);
             let candidate = Candidate {
                 place: *place,
                 priority: terms.priority,
                 ineligible: terms.ineligible.as_ref().map(|why| why.0.as_str()),
                 is_drained: waiter.is_drained,
-                is_unavailable: !cx.can_serve(member),
+                is_unavailable: !standing.is_present(),
+                network: standing.network,
                 is_chosen: match successor {
                     Some((chosen, _))
                         if lock.is_some_and(|of| of.waiting.contains_key(&chosen)) =>
@@ -73,6 +76,18 @@ impl Table {
     /// The queue position of the waiter that gets the lock next.
     pub(super) fn next_waiter(&self, name: &Name, cx: &LeaseContext<'_>) -> Option<u64> {
         self.best_waiter(name, cx, |_| true)
+    }
+
+    /// Whether the next waiter is on a member with a better standing than this one.
+    pub(super) fn has_better_waiter(
+        &self,
+        name: &Name,
+        than: Standing,
+        cx: &LeaseContext<'_>,
+    ) -> bool {
+        let next = self.next_waiter(name, cx);
+        let waiter = next.map(|place| &self.locks[name].waiting[&place]);
+        waiter.is_some_and(|waiter| cx.standing(&waiter.requester.name) < than)
     }
 
     fn best_waiter(

@@ -123,7 +123,11 @@ fn a_shorter_lease_does_not_shorten_a_granted_one() {
     for lease in leases {
         coordinator.lease = lease;
         let (from, tokens) = (requester(), vec![token]);
-        let renewed = coordinator.ask(Request::Renew { from, tokens });
+        let renewed = coordinator.ask(Request::Renew {
+            from,
+            tokens,
+            limit_ms: None,
+        });
         assert!(matches!(renewed, Response::Renewed { lost, .. } if lost.is_empty()));
     }
     assert!(!coordinator.other_has_it(short), "the long one lasts on");
@@ -189,7 +193,11 @@ fn a_new_coordinator_learns_how_long_a_lock_was_held() {
     coordinator.now += Duration::from_secs(1);
     let from = requester();
     let tokens = Vec::from_iter(token);
-    coordinator.ask(Request::Renew { from, tokens });
+    coordinator.ask(Request::Renew {
+        from,
+        tokens,
+        limit_ms: None,
+    });
     let all = Request::List {
         name: None,
         after: None,

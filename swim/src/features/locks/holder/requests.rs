@@ -22,6 +22,10 @@ use crate::runtime::{ToMembership, Urgency};
 /// How often a cron job asks whether the holder's run is committed.
 const RECHECK: Duration = Duration::from_millis(200);
 
+/// How long a degraded member waits before it requests a lock, so that the same cron job on a
+/// better member comes first.
+const HEAD_START: Duration = Duration::from_secs(1);
+
 /// The most locks in one renewal, so that it can be repeated in datagrams.
 const RENEWED: usize = 2048;
 
@@ -52,16 +56,26 @@ impl Holder {
         let (id, timeout) = (self.next_id(), new.timeout);
         let request = nonce.map_or(id.0, |nonce| nonce | RESUMABLE);
         let wanted = LocalRequest::new((new, options), request, nonce.is_some());
+        let is_degraded = cx.standing(&cx.me.name).is_degraded();
+        let delay = if is_degraded {
+            HEAD_START
+        } else {
+            Duration::ZERO
+        };
         if let Some(timeout) = timeout {
             let allowance = if timeout.is_zero() {
                 wanted.answer_timeout() + cx.time_to_coordinator()
             } else {
                 timeout
             };
-            self.timers.set(Timer::Timeout(id), cx.now + allowance);
+            self.timers
+                .set(Timer::Timeout(id), cx.now + delay + allowance);
         }
         self.wanted.insert(id, wanted);
-        if cx.leader.is_some() {
+        if is_degraded {
+            let due = self.timers.due(&Timer::Retry);
+            self.timers.set(Timer::Retry, due.unwrap_or(cx.now + delay));
+        } else if cx.leader.is_some() {
             self.send_requests(cx);
         } else {
             // A coordinator may be elected in a moment.
@@ -333,6 +347,11 @@ impl Holder {
                 .set(Timer::Renew, cx.now + cx.timing().renewal());
         }
         let renewed = wanted.filter(|held| held.is_known && held.is_renewed());
+        let ends = renewed.clone().filter_map(|held| match &held.stage {
+            Stage::Held(hold) => Some(hold.until),
+            Stage::Waits { .. } | Stage::Offered(_) | Stage::Lost => None,
+        });
+        let limit_ms = cx.renewal_limit_ms(self.answered, ends.max());
         let tokens: Vec<Token> = renewed.filter_map(LocalRequest::token).collect();
         if self.told != cx.leader {
             return;
@@ -343,6 +362,7 @@ impl Holder {
             let renew = Request::Renew {
                 from,
                 tokens: tokens.to_vec(),
+                limit_ms,
             };
             // Of the renewals, only the latest is repeated.
             let urgency = if at == 0 {
@@ -383,6 +403,9 @@ impl Holder {
         response: Result<Response, &CallOutcome>,
         cx: &mut LeaseContext<'_>,
     ) {
+        if response.is_ok() {
+            self.answered = cx.now;
+        }
         match (sent, response) {
             (Sent::Wants(ids, asked, form), Ok(Response::Stand { lease_ms, stands })) => {
                 self.asking -= 1;

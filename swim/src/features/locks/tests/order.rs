@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::agreement::NetworkHealth;
 use crate::features::locks::order::{Candidate, backoff, next_holder};
 
 /// Candidates in their order of arrival. Each word has a letter for each trait: `i`neligible,
@@ -17,6 +18,11 @@ fn candidates(words: &str) -> impl Iterator<Item = Candidate<'static>> {
             ineligible: word.contains('i').then_some("behind"),
             is_drained: word.contains('d'),
             is_unavailable: word.contains('u'),
+            network: if word.contains('l') {
+                NetworkHealth::Lossy
+            } else {
+                NetworkHealth::Sound
+            },
             is_chosen: word.contains('c'),
             failed_ago: ago.next().map(|(_, seconds)| Duration::from_secs(seconds)),
         }

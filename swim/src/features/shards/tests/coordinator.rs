@@ -73,7 +73,7 @@ impl Coordinator {
 
     fn renews(&mut self, version: Token) -> bool {
         let workers = vec![(ID, version)];
-        let response = self.run(|shards, cx| shards.on_renew(&requester(), workers, cx));
+        let response = self.run(|shards, cx| shards.on_renew(&requester(), workers, None, cx));
         matches!(response, Some(Response::Renewed { stale, .. }) if stale.is_empty())
     }
 }

@@ -212,6 +212,8 @@ fn any_message() -> impl Strategy<Value = Message> {
             ring
         }),
         (seq, any::<u32>()).prop_map(|(seq, next_ms)| Message::BeatAck { seq, next_ms }),
+        any::<u32>().prop_map(|seq| Message::LossQuery { seq }),
+        (0..64_u32, 0..=100_u8).prop_map(|(seq, percent)| Message::LossAnswer { seq, percent }),
     ];
     prop_oneof![
         4 => plain,

@@ -79,9 +79,10 @@ fn a_starved_accuser_among_three_counts_little() {
     let mut bench = Bench::new(3, 3);
     bench.set(1, Condition::Liar);
     bench.report(at(0), 1, 2, ProbeFailure::CutOff);
+    bench.run(at(500));
+    assert!(bench.arbitration.open_case(&name(2)).is_some());
     bench.run(at(5_000));
-    assert_eq!(bench.degraded().len(), 1);
-    assert!(bench.gone().is_empty());
+    assert!(bench.cuts.is_empty());
 }
 
 #[test]

@@ -1,9 +1,8 @@
 //! Tests of gray failures: members that only some observers can reach.
 
 use super::harness::{Bench, Condition, INSTANCE, at, ms, name};
-use crate::base::{ProbeFailure, ProtocolSettings, Time};
+use crate::base::ProbeFailure;
 use crate::history::Reason;
-use crate::members::{Name, RoundTrip};
 
 /// Until `until_ms`, half of the members cannot reach member 20. Those that monitor it report every
 /// 4 s.
@@ -21,76 +20,22 @@ fn gray(bench: &mut Bench, until_ms: u64) {
 }
 
 #[test]
-fn a_half_reachable_member_is_degraded_and_then_removed_once() {
+fn a_half_reachable_member_gets_no_ruling() {
     let mut bench = Bench::new(50, 5);
     gray(&mut bench, 60_000);
     bench.run(at(90_000));
-    let degraded = bench.degraded();
-    assert_eq!(degraded.len(), 1, "reported once");
-    let (since, _) = degraded[0];
-    assert!(since >= at(1_000) && since <= at(2_500), "{since:?}");
-    let convicted = bench.convicted();
-    assert_eq!(convicted.len(), 1, "removed once");
-    let (removed, subject, reason) = &convicted[0];
-    assert_eq!((*subject, reason), (20, &Reason::DegradedTooLong));
-    let lasted = removed.since(since);
-    assert!(lasted >= ms(15_000) && lasted <= ms(18_000), "{lasted:?}");
-    assert!(bench.restored().is_empty());
-}
-
-#[test]
-fn a_degraded_member_is_restored_after_it_recovers() {
-    let mut bench = Bench::new(50, 5);
-    gray(&mut bench, 5_000);
-    bench.run(at(60_000));
-    assert_eq!(bench.degraded().len(), 1);
-    assert!(bench.gone().is_empty());
-    let restored = bench.restored();
-    assert_eq!(restored.len(), 1);
-    let (when, _) = restored[0];
-    assert!(when >= at(14_500) && when <= at(18_000), "{when:?}");
+    assert!(bench.cuts.is_empty(), "{:?}", bench.cuts);
     assert!(bench.arbitration.open_case(&name(20)).is_none());
 }
 
 #[test]
-fn a_brief_dispute_degrades_nobody() {
+fn an_unreachable_member_that_half_reach_again_is_restored() {
     let mut bench = Bench::new(50, 5);
-    gray(&mut bench, 700);
-    bench.run(at(60_000));
-    assert!(bench.cuts.is_empty(), "{:?}", bench.cuts);
-}
-
-#[test]
-fn a_dispute_lasts_six_round_trips_of_its_slowest_accuser() {
-    let mut bench = Bench::new(50, 5);
-    let settings = ProtocolSettings::default();
-    let round_trip = |to: &Name| {
-        let mut measured = RoundTrip::default();
-        measured.sample(ms(if *to == name(17) { 1_000 } else { 1 }), Time::ZERO);
-        measured
-    };
-    gray(&mut bench, 10_000);
-    for now in (0..10_000).step_by(10) {
-        bench.arbitration.allow_for(round_trip, &settings);
-        bench.run(at(now));
-    }
-    let (since, _) = bench.degraded()[0];
-    assert!(since >= at(6_000) && since <= at(7_500), "{since:?}");
-}
-
-#[test]
-fn a_dispute_allows_for_a_slow_link_that_is_not_measured_yet() {
-    let mut bench = Bench::new(50, 5);
-    let settings = ProtocolSettings::default().with_outage_tolerance(ms(10_000));
-    gray(&mut bench, 12_000);
-    for now in (0..12_000).step_by(10) {
-        bench
-            .arbitration
-            .allow_for(|_| RoundTrip::default(), &settings);
-        bench.run(at(now));
-    }
-    let (since, _) = bench.degraded()[0];
-    assert!(since >= at(8_000) && since <= at(9_500), "{since:?}");
+    bench.set(20, Condition::Gray);
+    bench.degraded_in_view(20);
+    bench.run(at(5_000));
+    assert_eq!(bench.restored().len(), 1);
+    assert!(bench.gone().is_empty());
 }
 
 #[test]
@@ -102,12 +47,11 @@ fn a_broken_link_between_two_of_three_removes_nobody() {
         bench.report(at(round * 4_000), 1, 2, ProbeFailure::CutOff);
     }
     bench.run(at(120_000));
-    assert_eq!(bench.degraded().len(), 1);
-    assert!(bench.gone().is_empty());
+    assert!(bench.cuts.is_empty(), "{:?}", bench.cuts);
 }
 
 #[test]
-fn a_degraded_member_that_dies_is_convicted_without_waiting() {
+fn a_disputed_member_that_dies_is_convicted_without_waiting() {
     let mut bench = Bench::new(50, 5);
     gray(&mut bench, 5_000);
     bench.set_at(at(5_001), 20, Condition::Killed);
@@ -120,40 +64,7 @@ fn a_degraded_member_that_dies_is_convicted_without_waiting() {
 }
 
 #[test]
-fn a_degraded_member_that_pauses_is_not_convicted_for_that() {
-    let mut bench = Bench::new(50, 5);
-    gray(&mut bench, 4_000);
-    bench.set_at(at(9_000), 20, Condition::Stalled(at(11_500)));
-    bench.run(at(60_000));
-    assert!(bench.gone().is_empty(), "{:?}", bench.convicted());
-    assert_eq!(bench.restored().len(), 1);
-}
-
-#[test]
-fn a_refutation_restarts_the_stall_timeout_of_a_degraded_member() {
-    let mut bench = Bench::new(50, 5);
-    gray(&mut bench, 4_000);
-    bench.set_at(at(9_000), 20, Condition::Stalled(at(19_000)));
-    bench.refute(at(14_000), 20);
-    bench.run(at(60_000));
-    assert!(bench.gone().is_empty(), "{:?}", bench.convicted());
-}
-
-#[test]
-fn refutations_do_not_protect_a_half_reachable_member() {
-    let mut bench = Bench::new(50, 5);
-    gray(&mut bench, 60_000);
-    for round in 0..60 {
-        bench.refute(at(300 + round * 1_000), 20);
-    }
-    bench.run(at(60_000));
-    assert_eq!(bench.degraded().len(), 1);
-    assert_eq!(bench.gone(), [20]);
-    assert!(bench.convicted()[0].0 <= at(30_000));
-}
-
-#[test]
-fn a_degraded_member_is_asked_about_at_a_bounded_rate() {
+fn a_disputed_member_is_asked_about_at_a_bounded_rate() {
     let mut bench = Bench::new(50, 5);
     bench.set(20, Condition::Gray);
     for report in 0..2_000 {
@@ -170,7 +81,7 @@ fn a_degraded_member_is_asked_about_at_a_bounded_rate() {
         .iter()
         .filter(|(_, witness, _)| *witness == name(0));
     let inquiries = asked.count();
-    assert!((4..=11).contains(&inquiries), "{inquiries}");
+    assert!((4..=21).contains(&inquiries), "{inquiries}");
 }
 
 #[test]
@@ -179,9 +90,7 @@ fn a_new_coordinator_restores_a_member_that_was_degraded_earlier() {
     bench.degraded_in_view(20);
     bench.degraded_in_view(20);
     assert_eq!(bench.planned.len(), 1, "only one case is opened");
-    bench.run(at(9_900));
-    assert!(bench.cuts.is_empty());
-    bench.run(at(13_000));
+    bench.run(at(1_000));
     assert_eq!(bench.restored().len(), 1);
 }
 
@@ -206,35 +115,12 @@ fn a_degradation_committed_in_the_next_term_is_still_restored() {
 fn a_committed_restoration_closes_the_case() {
     let mut bench = Bench::new(50, 5);
     bench.degraded_in_view(20);
-    bench.run(at(3_000));
     bench
         .arbitration
         .on_restored(&name(20), INSTANCE, bench.now);
     assert!(bench.arbitration.open_case(&name(20)).is_none());
     bench.run(at(60_000));
     assert!(bench.restored().is_empty(), "it was restored before");
-}
-
-#[test]
-fn a_ruling_of_degraded_survives_a_lease_gap() {
-    let begin = || {
-        let mut bench = Bench::new(50, 5);
-        bench.set(20, Condition::Gray);
-        bench.set(19, Condition::Mute);
-        bench.report(at(0), 21, 20, ProbeFailure::CutOff);
-        bench
-    };
-    let mut other = begin();
-    other.run(at(10_000));
-    let (when, _) = other.degraded()[0];
-    // The inquiry ends when witness 19 times out. The lease lapses before the ruling is taken.
-    let mut bench = begin();
-    bench.run(at(when.since(Time::ZERO).as_millis() as u64 - 1));
-    assert_eq!(bench.degraded(), []);
-    bench.arbitration.handle_timeout(when);
-    bench.recheck_cases(when);
-    bench.run(when + ms(1_000));
-    assert_eq!(bench.degraded().len(), 1, "{:?}", bench.cuts);
 }
 
 #[test]
@@ -245,6 +131,5 @@ fn slow_witnesses_do_not_remove_a_member_that_answers_the_coordinator() {
     }
     bench.report(at(0), 19, 20, ProbeFailure::Stalled);
     bench.run(at(90_000));
-    assert_eq!(bench.degraded().len(), 1);
-    assert!(bench.gone().is_empty(), "{:?}", bench.convicted());
+    assert!(bench.cuts.is_empty(), "{:?}", bench.cuts);
 }

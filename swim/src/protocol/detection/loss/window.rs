@@ -1,0 +1,165 @@
+//! The recent samples of this member's connections, and the figures that follow from them.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use crate::base::{Role, StreamId, Time};
+use crate::members::{Loss, Name};
+
+/// The number of samples in a full window.
+pub(super) const SAMPLES: u32 = 120;
+
+/// The number of samples that show whether a loss goes on.
+const RECENT: usize = 12;
+
+/// The number of answers that a baseline needs.
+const ANSWERS: usize = 3;
+
+/// One new connection to a peer.
+#[derive(Clone, Debug)]
+pub(super) struct Sample {
+    pub(super) peer: Name,
+    /// Whether the peer has the same `zone` tag as this member.
+    pub(super) is_same_zone: bool,
+    pub(super) sent: Time,
+    pub(super) stream: StreamId,
+    /// The number of the query that was sent with it.
+    pub(super) query: Option<u32>,
+    pub(super) has_passed: bool,
+    /// The loss that the peer has answered with.
+    pub(super) peer_loss: Option<u8>,
+}
+
+impl Sample {
+    fn is_settled(&self, now: Time) -> bool {
+        now.since(self.sent) >= Role::FIRST_SYN
+    }
+}
+
+/// Shares of failed connections, in percent.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Figures {
+    pub(super) overall: u8,
+    /// Without the worst peer, which may be the faulty one.
+    pub(super) general: u8,
+    /// Also without the longest outage. Missing samples count as passed.
+    pub(super) sustained: u8,
+    /// Whether connections still fail.
+    pub(super) is_ongoing: bool,
+}
+
+/// Oldest first.
+#[derive(Debug, Default)]
+pub(super) struct Window(VecDeque<Sample>);
+
+impl Window {
+    pub(super) fn push(&mut self, sample: Sample) {
+        self.0.push_back(sample);
+    }
+
+    pub(super) fn find(&mut self, fits: impl Fn(&Sample) -> bool) -> Option<&mut Sample> {
+        self.0.iter_mut().rev().find(|sample| fits(sample))
+    }
+
+    pub(super) fn expire(&mut self, length: Duration, now: Time) {
+        let kept = length + Role::FIRST_SYN;
+        self.0.retain(|sample| now.since(sample.sent) < kept);
+        if self.0.is_empty() {
+            self.0.shrink_to_fit();
+        }
+    }
+
+    /// Discards the samples that were still open at this time.
+    pub(super) fn discard_open(&mut self, at: Time) {
+        self.0.retain(|sample| sample.is_settled(at));
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.0.len()
+    }
+
+    pub(super) fn has_only_passes(&self) -> bool {
+        self.0.iter().all(|sample| sample.has_passed)
+    }
+
+    pub(super) fn has_open(&self, now: Time) -> bool {
+        self.0.back().is_some_and(|last| !last.is_settled(now))
+    }
+
+    /// A sample passes sooner than it fails, so the latest ones would bias the figures.
+    fn settled(&self, now: Time) -> impl DoubleEndedIterator<Item = &Sample> + Clone {
+        self.0.iter().filter(move |sample| sample.is_settled(now))
+    }
+
+    pub(super) fn figures(&self, now: Time) -> Figures {
+        let worst = self.worst_peers(now).into_iter().next();
+        let all = self.settled(now);
+        let others = all.clone().filter(|it| Some(&it.peer) != worst.as_ref());
+        let (mut run, mut outage) = (0, 0);
+        for sample in others.clone() {
+            run = if sample.has_passed { 0 } else { run + 1 };
+            outage = outage.max(run);
+        }
+        let ((failed, count), (failed_others, count_others)) = (tally(all), tally(others));
+        let unobserved = SAMPLES.saturating_sub(count);
+        Figures {
+            overall: percent(failed, count),
+            general: percent(failed_others, count_others),
+            sustained: percent(failed_others - outage, count_others - outage + unobserved),
+            is_ongoing: self.is_ongoing(now),
+        }
+    }
+
+    /// The peers with the most failures, the worst first.
+    pub(super) fn worst_peers(&self, now: Time) -> Vec<Name> {
+        let mut failures: BTreeMap<&Name, u32> = BTreeMap::new();
+        for sample in self.settled(now).filter(|sample| !sample.has_passed) {
+            *failures.entry(&sample.peer).or_default() += 1;
+        }
+        let mut ranked = Vec::from_iter(failures);
+        ranked.sort_by_key(|(_, count)| Reverse(*count));
+        let worst = ranked.into_iter().take(Loss::PEERS);
+        worst.map(|(peer, _)| peer.clone()).collect()
+    }
+
+    /// The loss that this member shares with others: that in a third of the answers, or in two
+    /// thirds of those from its zone. The median would blame one side of a cut for the members
+    /// that reach both sides.
+    pub(super) fn baseline(&self, now: Time) -> Option<u8> {
+        let answered = self
+            .settled(now)
+            .filter(|sample| sample.peer_loss.is_some());
+        let losses = |samples: &mut dyn Iterator<Item = &Sample>| {
+            let mut losses: Vec<u8> = samples.filter_map(|sample| sample.peer_loss).collect();
+            losses.sort_unstable();
+            losses
+        };
+        let all = losses(&mut answered.clone());
+        let in_zone = losses(&mut answered.filter(|sample| sample.is_same_zone));
+        if all.len() < ANSWERS {
+            return None;
+        }
+        let zone = in_zone.get(in_zone.len() / 3).copied();
+        Some(all[all.len() - 1 - all.len() / 3].max(zone.unwrap_or(0)))
+    }
+
+    /// Whether the latest sample has failed, and so have a third of the recent ones.
+    fn is_ongoing(&self, now: Time) -> bool {
+        let mut recent = self.settled(now).rev().take(RECENT).peekable();
+        let has_just_failed = recent.peek().is_some_and(|last| !last.has_passed);
+        let (failed, count) = tally(recent);
+        has_just_failed && failed * 3 >= count
+    }
+}
+
+/// The number of failed samples, and of all.
+fn tally<'a>(samples: impl Iterator<Item = &'a Sample>) -> (u32, u32) {
+    samples.fold((0, 0), |(failed, all), sample| {
+        (failed + u32::from(!sample.has_passed), all + 1)
+    })
+}
+
+fn percent(part: u32, whole: u32) -> u8 {
+    u8::try_from(part * 100 / whole.max(1)).unwrap_or(100)
+}
