@@ -17,7 +17,8 @@ pub enum State {
     Alive,
     /// Another member could not reach it. It can still refute the suspicion.
     Suspect,
-    /// The coordinator found that some members reach it and others do not.
+    /// It loses far more packets than its peers; see [`Node::loss`](crate::Node::loss). A
+    /// coordinator of the previous release also marks a member that only some others reach.
     Degraded,
     /// The voters agreed that no member reaches it, or it did not refute a suspicion in time. It
     /// may come back.

@@ -42,9 +42,9 @@ pub enum Finding {
 pub enum Reason {
     /// All or nearly all observers failed to reach the member.
     Unreached,
-    /// Some observers reached the member and others did not.
+    /// Some observers reached the member and others did not. Only earlier releases decide so.
     Disputed,
-    /// The member stayed degraded for too long.
+    /// The member stayed degraded for too long. Only earlier releases decide so.
     DegradedTooLong,
     /// An operator requested the removal.
     Operator {

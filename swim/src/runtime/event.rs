@@ -106,9 +106,9 @@ pub enum EventKind {
         /// Why it is unreachable.
         cause: UnreachableCause,
     },
-    /// The coordinator found that some members reach this member and others do not.
+    /// The member has become [degraded](State::Degraded).
     Degraded {
-        /// The observers' findings, or `None` if this node was behind and learned only the outcome.
+        /// The observers' findings, if a coordinator has marked it and this node has seen that cut.
         evidence: Option<Arc<Evidence>>,
     },
     /// Verdict: this instance is a member.

@@ -4,7 +4,8 @@ use super::*;
 use crate::agreement::coordinator::{Candidate, Presence, choose_voters, suitable_voters};
 
 /// Parses one candidate per word: a name, an optional zone in brackets, and the view that admitted
-/// it. Suffixes: `v` votes, `*` leads, `~` is not steady, `?` stopped a moment ago, `!` died.
+/// it. Suffixes: `v` votes, `*` leads, `~` is not steady, `%` is degraded, `?` stopped a moment
+/// ago, `!` died.
 fn candidates(text: &str) -> Vec<Candidate> {
     text.split_whitespace().map(candidate).collect()
 }
@@ -72,6 +73,8 @@ fn voters_are_chosen_by_presence_zone_and_seniority() {
         ),
         (3, "a1v* b4 c3 d2", "acd", "the longest-serving members"),
         (3, "a1v* c2 b2", "abc", "in order of their names"),
+        (3, "a1v* b2% c3 d4", "acd", "a degraded one is passed over"),
+        (3, "a1v* b2% c3", "abc", "unless it is needed"),
         // Slots of absent voters.
         (
             3,

@@ -266,6 +266,29 @@ fn a_refutation_outranks_the_claim_and_is_sent_in_the_ack() {
     }
 }
 
+/// Behind NAT, the answers to its own pings arrive, and nothing else does.
+#[test]
+fn a_member_that_nobody_pings_refutes_only_after_a_relay_has_reached_it() {
+    let (mut node, a, b, c) = among_three();
+    node.wait_among(&[&a, &b, &c], secs(30));
+    let suspect = claim("me", 100, 0, Status::Suspect, "a");
+    for _ in 0..10 {
+        node.wait_among(&[&a, &b, &c], secs(1));
+        node.discard_pending();
+        node.receive(&a, Message::Gossip, std::slice::from_ref(&suspect));
+    }
+    assert_eq!(node.node.me().incarnation, Incarnation(0));
+    assert!(node.node.is_address_unreachable());
+    let own = node.node.me().addr;
+    let is_request =
+        |it: &Message| matches!(it, Message::PingRequest { target, .. } if target.addr == own);
+    assert!(node.messages_to(b.addr).iter().any(is_request));
+    let target = Instance(100);
+    node.receive(&b, Message::Ping { seq: 7, target }, &[]);
+    assert_eq!(node.node.me().incarnation, Incarnation(1));
+    assert!(!node.node.is_address_unreachable());
+}
+
 /// The record does not fit in a datagram, so the ack only announces it, and the peer pulls it.
 #[test]
 fn a_refutation_too_long_for_a_datagram_is_announced() {

@@ -6,8 +6,8 @@ use crate::agreement::NetworkHealth;
 use crate::features::locks::order::{Candidate, backoff, next_holder};
 
 /// Candidates in their order of arrival. Each word has a letter for each trait: `i`neligible,
-/// `d`rained, `u`navailable, `c`hosen, `+` and `-` for the priority, and a failure that was `f` one
-/// minute, `F` five minutes or `o` eleven minutes ago.
+/// `d`rained, `u`navailable, `c`hosen, `l`ossy, `+` and `-` for the priority, and a failure that
+/// was `f` one minute, `F` five minutes or `o` eleven minutes ago.
 fn candidates(words: &str) -> impl Iterator<Item = Candidate<'static>> {
     words.split_whitespace().zip(0..).map(|(word, place)| {
         let ago = [('f', 60), ('F', 300), ('o', 660)].into_iter();
@@ -45,6 +45,8 @@ fn the_next_holder_follows_from_obstacles_moves_failures_priority_and_arrival() 
         ("++f F", Some(1)),
         ("i f", Some(1)),
         (". +o", Some(1)),
+        ("++l f", Some(1)),
+        ("i l", Some(1)),
     ] {
         assert_eq!(next_holder(candidates(words)), next, "{words}");
     }
@@ -58,6 +60,7 @@ fn failovers_back_off_only_when_every_candidate_has_failed() {
         ("f .", 5, 0),
         ("f o", 5, 0),
         ("i d u", 0, 0),
+        ("l", 1, 10),
         ("f F", 2, 10),
         ("f F i", 3, 20),
         ("f F", 4, 40),

@@ -133,3 +133,13 @@ fn slow_witnesses_do_not_remove_a_member_that_answers_the_coordinator() {
     bench.run(at(90_000));
     assert!(bench.cuts.is_empty(), "{:?}", bench.cuts);
 }
+
+#[test]
+fn a_refutation_restarts_the_stall_timeout_of_a_degraded_member() {
+    let mut bench = Bench::new(50, 5);
+    bench.set(20, Condition::Stalled(at(10_000)));
+    bench.degraded_in_view(20);
+    bench.refute(at(5_000), 20);
+    bench.run(at(60_000));
+    assert!(bench.gone().is_empty(), "{:?}", bench.convicted());
+}
