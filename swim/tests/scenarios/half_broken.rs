@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use muster_swim::sim::{Dice, Launch, Pid};
+use muster_swim::sim::{Cluster, Dice, Launch, Pid};
 use muster_swim::{LockUpdate, NewLock, State, Time};
 
 use crate::services::{all_list, listed, serving};
@@ -162,6 +162,16 @@ impl Site {
     }
 }
 
+/// Cuts a member off from these others until the coordinator has it as degraded.
+pub(crate) fn degrade(cluster: &mut Cluster, victim: Pid, others: &[Pid]) {
+    cluster.separate(&[victim], others);
+    must(cluster, secs(20), "it is degraded", |cluster| {
+        let state = |at| cluster.state(at, victim);
+        coordinator(cluster).and_then(state) == Some(State::Degraded)
+    });
+    cluster.run_for(secs(1));
+}
+
 /// One fault of the holder of the lock, which may be the coordinator.
 pub(crate) fn run(seed: u64) {
     let mut dice = Dice::of_topic(seed, "half-broken");
@@ -207,6 +217,20 @@ fn four_short_outages_degrade_nobody() {
             "seed {seed}"
         );
         assert_eq!(site.stops, [], "seed {seed}");
+    }
+}
+
+/// The first outage of a coordinator may be over before its successor could remove it.
+#[test]
+fn a_second_long_outage_degrades_a_host() {
+    for seed in seeds(0..20) {
+        let mut site = Site::new(seed, 7, 0);
+        let (victim, observer) = (site.pids[0], site.pids[1]);
+        for is_degraded in [false, true] {
+            site.suffer(victim, Fault::Flapping(3_500, 10_000), secs(10));
+            let loss = site.cluster.node(observer).loss(site.name(victim));
+            assert_eq!(loss.is_some(), is_degraded, "seed {seed}");
+        }
     }
 }
 
@@ -397,7 +421,7 @@ fn retained_endpoints_end_when_their_host_stays_silent() {
 fn a_mixed_cluster_measures_no_loss() {
     let (mut cluster, pids) = agreed(1, 7);
     cluster.separate(&pids[1..2], &pids[4..]);
-    let has_loss = |cluster: &muster_swim::sim::Cluster| cluster.node(pids[0]).loss("n1").is_some();
+    let has_loss = |cluster: &Cluster| cluster.node(pids[0]).loss("n1").is_some();
     must(&mut cluster, secs(15), "it is degraded", has_loss);
     cluster.set_downgrade(pids[0], true);
     must(&mut cluster, secs(5), "it withdraws its loss", |cluster| {

@@ -551,3 +551,13 @@ fn concurrent_writes_are_coalesced() {
         "{sent} bytes for one ledger at two members"
     );
 }
+
+#[test]
+fn a_degraded_member_gets_no_new_copy() {
+    let (mut cluster, pids) = agreed(1, 7);
+    crate::half_broken::degrade(&mut cluster, pids[1], &pids[4..]);
+    for writer in [pids[0], pids[2], pids[3]] {
+        assert!(write(&mut cluster, writer, new(b"jobs", 4)).is_ok());
+    }
+    assert!(!cluster.holds_ledger(pids[1]));
+}

@@ -85,3 +85,32 @@ fn when_all_workers_are_busy_no_call_stays_behind_a_long_job() {
         assert!(took < 2000, "seed {seed}: {took} ms");
     }
 }
+
+#[test]
+fn a_degraded_worker_is_called_only_if_there_is_no_other() {
+    let (mut cluster, pids) = agreed(1, 7);
+    for worker in &pids[1..3] {
+        cluster
+            .set_tag(*worker, "role", "worker")
+            .expect("within the limits");
+        cluster.attend(*worker, &topic(), 100);
+    }
+    crate::half_broken::degrade(&mut cluster, pids[1], &pids[4..]);
+    let offers = |cluster: &mut Cluster| {
+        for _ in 0..10 {
+            let target = Target::Any("role".to_owned(), "worker".to_owned());
+            cluster
+                .call(pids[0], of(target, b"", secs(10)))
+                .expect("there are workers");
+        }
+        cluster.run_for(secs(1));
+        let updates = cluster.take_calls(pids[1]).into_iter();
+        updates
+            .filter(|it| matches!(it, CallUpdate::Offered { .. }))
+            .count()
+    };
+    assert_eq!(offers(&mut cluster), 0);
+    cluster.remove_tag(pids[2], "role");
+    cluster.run_for(secs(1));
+    assert_eq!(offers(&mut cluster), 10);
+}

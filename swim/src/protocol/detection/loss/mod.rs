@@ -108,6 +108,8 @@ impl LossMeter {
     fn advance(&mut self, cx: &mut Context<'_>) -> bool {
         let window = window_length(cx.config);
         self.window.expire(window, cx.now);
+        self.window
+            .note_outages(cx.config.outage_tolerance, window, cx.now);
         let measurement = Measurement {
             figures: self.window.figures(cx.now),
             baseline: self.window.baseline(cx.now),

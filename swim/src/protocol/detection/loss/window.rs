@@ -13,6 +13,9 @@ pub(super) const SAMPLES: u32 = 120;
 /// The number of samples that show whether a loss goes on.
 const RECENT: usize = 12;
 
+/// A long outage is remembered for this many windows.
+const REMEMBERED: u32 = 3;
+
 /// The number of answers that a baseline needs.
 const ANSWERS: usize = 3;
 
@@ -43,53 +46,79 @@ pub(super) struct Figures {
     pub(super) overall: u8,
     /// Without the worst peer, which may be the faulty one.
     pub(super) general: u8,
-    /// Also without the longest outage. Missing samples count as passed.
+    /// Also without the longest outage, unless that is a relapse. Missing samples count as passed.
     pub(super) sustained: u8,
     /// Whether connections still fail.
     pub(super) is_ongoing: bool,
 }
 
-/// Oldest first.
 #[derive(Debug, Default)]
-pub(super) struct Window(VecDeque<Sample>);
+pub(super) struct Window {
+    /// Oldest first.
+    samples: VecDeque<Sample>,
+    /// When the last outage ended that was longer than the tolerance.
+    long_outage: Option<Time>,
+    /// Whether another such outage is in progress.
+    has_relapsed: bool,
+}
 
 impl Window {
     pub(super) fn push(&mut self, sample: Sample) {
-        self.0.push_back(sample);
+        self.samples.push_back(sample);
     }
 
     pub(super) fn find(&mut self, fits: impl Fn(&Sample) -> bool) -> Option<&mut Sample> {
-        self.0.iter_mut().rev().find(|sample| fits(sample))
+        self.samples.iter_mut().rev().find(|sample| fits(sample))
     }
 
     pub(super) fn expire(&mut self, length: Duration, now: Time) {
         let kept = length + Role::FIRST_SYN;
-        self.0.retain(|sample| now.since(sample.sent) < kept);
-        if self.0.is_empty() {
-            self.0.shrink_to_fit();
+        self.samples.retain(|sample| now.since(sample.sent) < kept);
+        if self.samples.is_empty() {
+            self.samples.shrink_to_fit();
         }
+    }
+
+    /// One outage is an accident. A second one that is longer than the tolerance shows a flapping
+    /// link, even if a window never holds both.
+    pub(super) fn note_outages(&mut self, tolerance: Duration, length: Duration, now: Time) {
+        let (mut start, mut is_long, mut ended) = (None, false, self.long_outage);
+        for sample in self.settled(now) {
+            if sample.has_passed {
+                ended = if is_long { Some(sample.sent) } else { ended };
+                (start, is_long) = (None, false);
+            } else {
+                is_long = sample.sent.since(*start.get_or_insert(sample.sent)) > tolerance;
+            }
+        }
+        self.long_outage = ended.filter(|at| now.since(*at) < length * REMEMBERED);
+        self.has_relapsed = is_long && self.long_outage.is_some();
     }
 
     /// Discards the samples that were still open at this time.
     pub(super) fn discard_open(&mut self, at: Time) {
-        self.0.retain(|sample| sample.is_settled(at));
+        self.samples.retain(|sample| sample.is_settled(at));
     }
 
     pub(super) fn len(&self) -> usize {
-        self.0.len()
+        self.samples.len()
     }
 
     pub(super) fn has_only_passes(&self) -> bool {
-        self.0.iter().all(|sample| sample.has_passed)
+        self.samples.iter().all(|sample| sample.has_passed)
     }
 
     pub(super) fn has_open(&self, now: Time) -> bool {
-        self.0.back().is_some_and(|last| !last.is_settled(now))
+        self.samples
+            .back()
+            .is_some_and(|last| !last.is_settled(now))
     }
 
     /// A sample passes sooner than it fails, so the latest ones would bias the figures.
     fn settled(&self, now: Time) -> impl DoubleEndedIterator<Item = &Sample> + Clone {
-        self.0.iter().filter(move |sample| sample.is_settled(now))
+        self.samples
+            .iter()
+            .filter(move |sample| sample.is_settled(now))
     }
 
     pub(super) fn figures(&self, now: Time) -> Figures {
@@ -101,6 +130,7 @@ impl Window {
             run = if sample.has_passed { 0 } else { run + 1 };
             outage = outage.max(run);
         }
+        let outage = if self.has_relapsed { 0 } else { outage };
         let ((failed, count), (failed_others, count_others)) = (tally(all), tally(others));
         let unobserved = SAMPLES.saturating_sub(count);
         Figures {
