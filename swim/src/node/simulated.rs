@@ -82,6 +82,12 @@ impl Node {
         Some(&self.membership.table().get(name)?.statement.record)
     }
 
+    /// Whether this node gives a member traffic and work, and not only as a last resort.
+    pub(crate) fn is_in_service(&self, name: &str) -> bool {
+        let member = self.membership.table().get(name);
+        member.is_some_and(|member| self.replica.standing_of(&member.statement).is_good())
+    }
+
     pub(crate) fn stored_lock_ledgers(&self) -> usize {
         self.features.get::<LockLedgers>().stored()
     }

@@ -3,16 +3,22 @@
 use std::time::Duration;
 
 use muster_swim::sim::experiments::{ALL, Cell, Experiment, Report, Result, Scale};
-use muster_swim::sim::scenario::{Outcome, Run, RunOptions, Scenario, Spread, Whom};
+use muster_swim::sim::scenario::{
+    Outcome, Run, RunOptions, Scenario, ServiceOutcome, Spread, Whom,
+};
 
 fn outcome(cell: &Cell) -> Outcome {
+    completed(cell).finish()
+}
+
+fn completed(cell: &Cell) -> Run {
     let options = RunOptions {
         watch: false,
         ..RunOptions::default()
     };
     let mut run = Run::new(&cell.scenario, cell.seed, options).expect("a valid scenario");
     while run.advance() {}
-    run.finish()
+    run
 }
 
 fn run(experiment: &Experiment) -> Report {
@@ -81,6 +87,37 @@ fn a_report_counts_what_did_not_finish() {
         }
         assert!(says_so(&outcome), "{name}");
     }
+}
+
+#[test]
+fn members_that_lose_most_packets_are_out_of_service_within_15_s_and_no_other() {
+    let e8 = Experiment::named("e8").expect("the experiment exists");
+    let cell = &e8.cells(Scale::Reduced, 1, 1)[0];
+    let run = completed(cell);
+    let (mut service, outcome) = (run.service(), &run.finish());
+    let figures = |service: ServiceOutcome| {
+        let mut report = e8.report_with_service(&[Result { cell, outcome }], &[service]);
+        assert_eq!(report.columns[..2], ["OUT OF SERVICE", "OTHERS DEGRADED"]);
+        report.rows.pop().expect("Muster's row").cells
+    };
+    let measured = figures(service);
+    let seconds: f64 = measured[0].parse().expect("all are out of service");
+    assert!((2.0..15.0).contains(&seconds), "{measured:?}");
+    assert_eq!(measured[1], "0");
+
+    (service.out_after, service.falsely_degraded) = (None, 2);
+    assert_eq!(figures(service)[..2], ["not all", "2"]);
+}
+
+#[test]
+fn a_member_that_recovers_does_not_count_as_out_of_service() {
+    let e8 = Experiment::named("e8").expect("the experiment exists");
+    let mut cell = e8.cells(Scale::Reduced, 1, 1).remove(0);
+    cell.scenario.members = 12;
+    cell.scenario.steps[0].whom = Whom::Some(1);
+    assert!(completed(&cell).service().out_after.is_some());
+    cell.scenario.steps[0].lasts = Some(Duration::from_secs(15));
+    assert_eq!(completed(&cell).service().out_after, None);
 }
 
 #[test]

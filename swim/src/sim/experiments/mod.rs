@@ -11,7 +11,7 @@ mod swim;
 
 use std::time::Duration;
 
-use super::scenario::{Outcome, Scenario};
+use super::scenario::{Outcome, Scenario, ServiceOutcome};
 use crate::base::Config;
 
 /// An experiment from a paper.
@@ -175,7 +175,17 @@ impl Experiment {
     }
 
     /// Builds the table from these results, which may cover only some of the cells.
+    /// The columns that need a [`ServiceOutcome`] show a dash.
     pub fn report(&self, results: &[Result<'_>]) -> Report {
+        self.report_with_service(results, &[])
+    }
+
+    /// Like [`Experiment::report`], with the [`ServiceOutcome`] of each result, in the same order.
+    pub fn report_with_service(
+        &self,
+        results: &[Result<'_>],
+        services: &[ServiceOutcome],
+    ) -> Report {
         let row = |label: &str, cells: &[&str]| ReportRow {
             label: label.to_owned(),
             cells: cells.iter().map(|cell| (*cell).to_owned()).collect(),
@@ -191,9 +201,17 @@ impl Experiment {
             if of_row.is_empty() {
                 continue;
             }
+            let mut cells = Vec::new();
+            if self.columns.starts_with(&rapid::SERVICE) {
+                let pairs = results.iter().zip(services);
+                let pairs = pairs.filter(|(result, _)| result.cell.row == label);
+                let services: Vec<ServiceOutcome> = pairs.map(|(_, service)| *service).collect();
+                cells.extend(rapid::service_figures(&services));
+            }
+            cells.extend((self.figures)(&of_row));
             rows.push(ReportRow {
                 label: format!("{label}, {}", runs(of_row.len())),
-                cells: (self.figures)(&of_row),
+                cells,
             });
         }
         Report {

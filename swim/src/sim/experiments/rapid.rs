@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use super::{Experiment, Result, Row, Scale, SetUp, Size, row, seconds, with_unfinished};
+use super::{Experiment, Result, Row, Scale, SetUp, Size, dash, row, seconds, with_unfinished};
 use crate::base::Config;
-use crate::sim::scenario::{Fault, Scenario, Settle, Spread, Start, Step, Whom};
+use crate::sim::scenario::{Fault, Scenario, ServiceOutcome, Settle, Spread, Start, Step, Whom};
 
 const PAPER: &str = "Rapid, USENIX ATC 2018";
 
@@ -166,16 +166,46 @@ pub(super) static MUTE: Experiment = Experiment {
         let step = Step::once(Duration::ZERO, Whom::Some(FAULTY), loss(0.0, 0.8));
         vec![lossy(scale, 300, step)]
     },
-    columns: FLAPPING,
+    columns: &[
+        SERVICE[0],
+        SERVICE[1],
+        "ALL OUT",
+        "DEATHS",
+        "AFTER 2ND",
+        "OTHERS",
+        "OUT ONCE",
+        "CHANGES",
+    ],
     published: &[
-        ("ZooKeeper published", &["oscillates", "", "", "", "", ""]),
-        ("Memberlist published", &["never all", "", "", "", "", ""]),
-        ("Rapid published", &["~60 s", "1", "0", "0", "", ""]),
-        ("Muster's mark", &["< 30 s", "<= 2", "", "0", "", ""]),
+        (
+            "ZooKeeper published",
+            &["", "", "oscillates", "", "", "", "", ""],
+        ),
+        (
+            "Memberlist published",
+            &["", "", "never all", "", "", "", "", ""],
+        ),
+        (
+            "Rapid published",
+            &["~60 s", "", "~60 s", "1", "0", "0", "", ""],
+        ),
+        (
+            "Muster's mark",
+            &["< 15 s", "0", "", "<= 2", "", "0", "", ""],
+        ),
     ],
     figures: flapping_figures,
-    notes: FLAPPING_NOTES,
+    notes: &[
+        "OUT OF SERVICE: seconds from the fault until all faulty members are degraded, marked \
+         unreachable or removed at all healthy members, and stay so. They then get traffic and \
+         work only as a last resort. OTHERS DEGRADED: healthy members that any member reported as \
+         degraded.",
+        FLAPPING_NOTES[0],
+    ],
 };
+
+/// The leading columns of an experiment that reports a [`ServiceOutcome`].
+pub(super) const SERVICE: [&str; 2] = ["OUT OF SERVICE", "OTHERS DEGRADED"];
 
 const FLAPPING: &[&str] = &[
     "ALL OUT",
@@ -303,6 +333,20 @@ fn crash_figures(results: &[Result<'_>]) -> Vec<String> {
         kilobytes(most(|result| result.outcome.traffic.bytes_received_max)),
         kilobytes(mean(|result| result.outcome.traffic.bytes_sent)),
         kilobytes(most(|result| result.outcome.traffic.bytes_sent_max)),
+    ]
+}
+
+/// The figures for [`SERVICE`].
+pub(super) fn service_figures(services: &[ServiceOutcome]) -> [String; 2] {
+    if services.is_empty() {
+        return [dash(), dash()];
+    }
+    let times: Option<Vec<Duration>> = services.iter().map(|run| run.out_after).collect();
+    let worst = times.into_iter().flatten().max();
+    let degraded: usize = services.iter().map(|run| run.falsely_degraded).sum();
+    [
+        worst.map_or_else(|| "not all".to_owned(), |worst| seconds(Some(worst))),
+        degraded.to_string(),
     ]
 }
 

@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use hashbrown::HashMap;
 
+use super::out_of_service::{OutOfService, ServiceOutcome};
 use super::partition::PartitionTracker;
 use super::traffic::{bytes_received, bytes_sent, packets_sent, quiet_budget};
 use super::{Fate, Outcome, Scenario, Series};
 use crate::base::Time;
 use crate::history::View;
-use crate::runtime::{DeadCause, Event, EventKind, UnreachableCause};
+use crate::runtime::{DeadCause, Event, EventKind, State, UnreachableCause};
 use crate::sim::checks::{self, Gone, Property, Violation};
 use crate::sim::{Cluster, Condition, Pid, Traffic};
 
@@ -28,6 +29,8 @@ pub(super) struct Measure {
     deaths: BTreeMap<(usize, usize), u32>,
     /// The current suspicions, as `(observer, subject)`.
     suspected: BTreeSet<(usize, usize)>,
+    /// The healthy members that were reported as degraded.
+    degraded: BTreeSet<usize>,
     apart: PartitionTracker,
     /// Each process's counters at the start of the measured phase, and one second ago.
     before: Vec<Traffic>,
@@ -75,6 +78,7 @@ struct PendingFate {
     last: Option<Time>,
     detected_by: BTreeSet<usize>,
     everywhere: bool,
+    out_of_service: OutOfService,
 }
 
 /// How long a member still counts as faulty after its fault ends. The effects can be delayed: a
@@ -94,6 +98,7 @@ impl Measure {
             fates: Vec::new(),
             deaths: BTreeMap::new(),
             suspected: BTreeSet::new(),
+            degraded: BTreeSet::new(),
             apart: PartitionTracker::default(),
             before: Vec::new(),
             second: Vec::new(),
@@ -182,6 +187,7 @@ impl Measure {
             last: None,
             detected_by: BTreeSet::new(),
             everywhere: false,
+            out_of_service: OutOfService::default(),
         });
     }
 
@@ -217,6 +223,23 @@ impl Measure {
         for (pid, event) in news {
             self.on_event(self.by_pid[pid.0 as usize], &event, cluster);
         }
+        for subject in 0..self.members.len() {
+            let Some(fate) = self.members[subject].fate else {
+                continue;
+            };
+            let mut out = std::mem::take(&mut self.fates[fate].out_of_service);
+            let uses_it = |observer| self.uses(observer, subject, cluster);
+            out.advance(self.members.len(), uses_it, cluster.now());
+            self.fates[fate].out_of_service = out;
+        }
+    }
+
+    /// Whether the observer is healthy, and has the subject in service.
+    fn uses(&self, observer: usize, subject: usize, cluster: &Cluster) -> bool {
+        let (pid, name) = (self.members[observer].pid, &self.members[subject].name);
+        self.is_healthy(observer, cluster.now())
+            && is_up(cluster, pid)
+            && cluster.node(pid).is_in_service(name)
     }
 
     fn on_event(&mut self, observer: usize, event: &Event, cluster: &Cluster) {
@@ -225,6 +248,14 @@ impl Measure {
         };
         if subject == observer {
             return;
+        }
+        if let Some(fate) = self.members[subject].fate
+            && self.uses(observer, subject, cluster)
+        {
+            self.fates[fate].out_of_service.interrupt(observer);
+        }
+        if event.member.state == State::Degraded && self.is_healthy(subject, event.time) {
+            self.degraded.insert(subject);
         }
         let pair = (observer, subject);
         let former = event.member.instance < cluster.first_life(self.members[subject].pid);
@@ -558,6 +589,15 @@ impl Measure {
         found.extend(checks::refutation(cluster, &up, &up, since, took));
         found.extend(checks::completeness(cluster, &up, &gone, took));
         self.out.violations.extend(found);
+    }
+
+    pub(super) fn service(&self) -> ServiceOutcome {
+        let time = |fate: &PendingFate| Some(fate.out_of_service.since?.since(fate.onset));
+        let times: Option<Vec<Duration>> = self.fates.iter().map(time).collect();
+        ServiceOutcome {
+            out_after: times.into_iter().flatten().max(),
+            falsely_degraded: self.degraded.len(),
+        }
     }
 
     pub(super) fn finish(mut self, cluster: &Cluster) -> Outcome {

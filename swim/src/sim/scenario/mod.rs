@@ -11,6 +11,7 @@ mod cuts;
 mod faults;
 mod jobs;
 mod measure;
+mod out_of_service;
 mod outcome;
 mod partition;
 mod run;
@@ -23,6 +24,7 @@ use std::time::Duration;
 
 pub use builtin::BuiltIn;
 pub use jobs::JobFate;
+pub use out_of_service::ServiceOutcome;
 pub use outcome::{Fate, Outcome, Series, TrafficRates};
 pub use run::{Run, RunOptions};
 pub use summary::{Spread, Summary};

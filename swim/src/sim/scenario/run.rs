@@ -7,7 +7,7 @@ use super::cuts::{ActiveCut, Sides};
 use super::faults::ActiveFault;
 use super::jobs::Jobs;
 use super::measure::Measure;
-use super::{Fault, Outcome, Scenario, ScenarioError, Step, Whom};
+use super::{Fault, Outcome, Scenario, ScenarioError, ServiceOutcome, Step, Whom};
 use crate::agreement::readmission_wait;
 use crate::base::{ProtocolSettings, Time};
 use crate::node::Stop;
@@ -247,6 +247,11 @@ impl Run {
     /// Returns the outcome. If the run is not over, it covers the run so far.
     pub fn finish(self) -> Outcome {
         self.measure.finish(&self.cluster)
+    }
+
+    /// How soon the faulty members were out of service, in the run so far.
+    pub fn service(&self) -> ServiceOutcome {
+        self.measure.service()
     }
 
     /// The last lines of the trace.

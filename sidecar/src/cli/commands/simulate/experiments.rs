@@ -1,7 +1,7 @@
 //! Runs an experiment from a paper, and prints its results next to the published ones.
 
 use muster_swim::sim::experiments::{Cell, Experiment, Report, Result as CellResult, Scale};
-use muster_swim::sim::scenario::{Outcome, RunOptions, Summary};
+use muster_swim::sim::scenario::{Outcome, RunOptions, ServiceOutcome, Summary};
 use serde::Serialize;
 
 use super::args::SimulateArgs;
@@ -35,12 +35,13 @@ pub(super) fn run(args: &SimulateArgs, experiment: &Experiment) -> Result<(), Fa
             return Err(SimulateError::Row(row.clone(), rows.join(", ")).into());
         }
     }
-    let outcomes = run_cells(args, experiment, &cells)?;
+    let runs = run_cells(args, experiment, &cells)?;
+    let (services, outcomes): (Vec<ServiceOutcome>, Vec<Outcome>) = runs.into_iter().unzip();
     let pairs = cells.iter().zip(&outcomes);
     let results: Vec<CellResult<'_>> = pairs
         .map(|(cell, outcome)| CellResult { cell, outcome })
         .collect();
-    let report = experiment.report(&results);
+    let report = experiment.report_with_service(&results, &services);
     if let Some(path) = &args.svg {
         draw(path, experiment.name, &report.title, &cells, &outcomes)?;
     }
@@ -51,7 +52,7 @@ fn run_cells(
     args: &SimulateArgs,
     experiment: &Experiment,
     cells: &[Cell],
-) -> Result<Vec<Outcome>, Failure> {
+) -> Result<Vec<(ServiceOutcome, Outcome)>, Failure> {
     let firsts = first_of_rows(cells);
     let jobs: Vec<Job<'_>> = cells
         .iter()
@@ -70,7 +71,7 @@ fn run_cells(
         .collect();
     let members = cells.iter().map(|cell| cell.scenario.members).max();
     let threads = threads(args, super::memory::Size::joining(members.unwrap_or(0)));
-    pool::run_all(&jobs, threads, experiment.name)
+    pool::run_with_service(&jobs, threads, experiment.name)
         .map_err(|error| SimulateError::Pool(error).into())
 }
 

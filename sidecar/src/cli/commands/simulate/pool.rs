@@ -5,7 +5,9 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread;
 
 use muster_swim::ProtocolSettings;
-use muster_swim::sim::scenario::{JobFate, Outcome, Run, RunOptions, Scenario, ScenarioError};
+use muster_swim::sim::scenario::{
+    JobFate, Outcome, Run, RunOptions, Scenario, ScenarioError, ServiceOutcome,
+};
 
 use super::progress::Progress;
 
@@ -79,6 +81,36 @@ pub(super) fn run_with_locks(
         run.add_jobs();
         Ok(WithLocks(run))
     })
+}
+
+/// Like [`run_all`], and also returns how soon the faulty members were out of service.
+pub(super) fn run_with_service(
+    jobs: &[Job<'_>],
+    threads: usize,
+    title: &str,
+) -> Result<Vec<(ServiceOutcome, Outcome)>, PoolError> {
+    let progress = Progress::on_terminal(title, jobs.len());
+    run_jobs(jobs, threads, &progress, |job| {
+        Ok(WithService(job.start()?))
+    })
+}
+
+struct WithService(Run);
+
+impl Work for WithService {
+    type Output = (ServiceOutcome, Outcome);
+
+    fn advance(&mut self) -> bool {
+        self.0.advance()
+    }
+
+    fn progress(&self) -> f64 {
+        self.0.progress()
+    }
+
+    fn finish(self) -> (ServiceOutcome, Outcome) {
+        (self.0.service(), self.0.finish())
+    }
 }
 
 struct WithLocks(Run);
