@@ -14,7 +14,7 @@ use crate::runtime::{
     WitnessRequest,
 };
 use crate::wire::checks::{owned_frame, owned_update, welcome};
-use crate::wire::{ClusterNameHash, Frame, FrameReader, Message, Update, decode};
+use crate::wire::{ClusterNameHash, Frame, FrameReader, Message, Update, decode, encode_frame};
 
 /// A datagram that the node sent.
 #[derive(Clone, Debug, PartialEq)]
@@ -159,7 +159,13 @@ impl TestNode {
         let mut greeted = Vec::new();
         while let Some(action) = self.node.poll_action() {
             match action {
-                Action::Send { stream, bytes } if is_greeting(&bytes) => greeted.push(stream),
+                Action::Send { stream, bytes } if greeting_length(&bytes).is_some() => {
+                    greeted.push(stream);
+                    let bytes = bytes[greeting_length(&bytes).unwrap_or(0)..].to_vec();
+                    if !bytes.is_empty() {
+                        self.actions.push(Action::Send { stream, bytes });
+                    }
+                }
                 Action::Stopped(stop) => {
                     assert_eq!(self.stop, None, "it stops once");
                     self.stop = Some(stop);
@@ -291,10 +297,12 @@ impl TestNode {
     }
 }
 
-fn is_greeting(bytes: &[u8]) -> bool {
+/// The length of the greeting that these bytes start with, if they do.
+fn greeting_length(bytes: &[u8]) -> Option<usize> {
     let mut reader = FrameReader::default();
     reader.push(bytes);
-    matches!(reader.next(), Ok(Some(Frame::Greeting { .. })))
+    let frame = owned_frame(reader.next().ok()??);
+    matches!(frame, Frame::Greeting { .. }).then(|| encode_frame(&frame).len())
 }
 
 fn describe(event: &Event) -> String {

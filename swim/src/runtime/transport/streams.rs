@@ -92,9 +92,21 @@ impl<'a> Streams<'a> {
             return;
         };
         let sends = frames.into_iter().map(|frame| open.channel.seal(frame));
-        let sends = sends.filter(|bytes| !bytes.is_empty());
-        let sends = sends.map(|bytes| Action::Send { stream, bytes });
-        self.outputs.actions.extend(sends);
+        for bytes in sends.filter(|bytes| !bytes.is_empty()) {
+            // Each write leaves as a packet of its own, so a greeting shares one with its request.
+            match self.outputs.actions.back_mut() {
+                Some(Action::Send {
+                    stream: last,
+                    bytes: queued,
+                }) if *last == stream && queued.len() + bytes.len() <= limits::DATAGRAM_BYTES => {
+                    queued.extend(bytes);
+                }
+                _ => self
+                    .outputs
+                    .actions
+                    .push_back(Action::Send { stream, bytes }),
+            }
+        }
     }
 
     /// Hands a stream to another owner.
