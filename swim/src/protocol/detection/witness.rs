@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::probes::{Purpose, Round};
+use super::probes::{Purpose, Round, Stage, StreamProbe};
 use super::{Detection, Timer};
 use crate::agreement::Input as ToReplica;
 use crate::history::Finding;
@@ -59,10 +59,15 @@ impl Detection {
     /// Sends the next ping, or ends the round after the last one.
     pub(super) fn on_witness_timeout(&mut self, seq: u32, cx: &mut Context<'_>) {
         let round = self.probes.repeat(seq, PINGS);
-        let Some(subject) = round.map(|round| round.target.clone()) else {
+        let Some(round) = round else {
             return self.fail_unless_slow(seq, cx);
         };
-        self.ping_again(seq, cx);
+        let subject = round.target.clone();
+        // A host that has accepted the stream holds a ping for its process already. The last one
+        // is still sent, in case packets on that stream were lost.
+        if round.stream != StreamProbe::Accepted || round.stage == Stage::Repeated(PINGS) {
+            self.ping_again(seq, cx);
+        }
         self.timers
             .set(Timer::Round(seq), cx.now + self.ping_interval(&subject, cx));
     }
