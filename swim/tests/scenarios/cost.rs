@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use muster_swim::sim::scenario::{Run, RunOptions, Scenario, Settle, TrafficRates};
 use muster_swim::sim::{Cluster, Launch, Options, Pid};
 use muster_swim::{Config, State};
 
@@ -77,6 +78,35 @@ fn a_quiet_member_costs_the_same_among_10_60_and_150() {
 #[test]
 fn a_quiet_member_costs_the_same_among_a_thousand() {
     stays_within_budget(1, 1000, secs(20));
+}
+
+/// The traffic of a member while all lose a fifth of their packets.
+fn cost_under_loss(members: usize) -> TrafficRates {
+    let mut scenario = Scenario::quiet(members, Config::lan());
+    scenario.network.loss = 0.2;
+    scenario.start.settle = Some(Settle {
+        within: secs(1),
+        quiet: secs(5),
+    });
+    (scenario.duration, scenario.agree_within) = (secs(5), None);
+    let mut run = Run::formed(&scenario, 1, RunOptions::default()).expect("a valid scenario");
+    while run.advance() {}
+    assert_eq!(run.service().falsely_degraded, 0);
+    let outcome = run.finish();
+    assert_eq!(outcome.false_deaths, 0);
+    let traffic = outcome.traffic;
+    println!(
+        "{members} members: each sends {:.1} packets/s and {:.0} B/s",
+        traffic.packets_sent, traffic.bytes_sent
+    );
+    traffic
+}
+
+#[test]
+fn with_loss_everywhere_a_member_costs_at_most_half_more_among_a_thousand() {
+    let (few, many) = (cost_under_loss(100), cost_under_loss(1000));
+    assert!(many.packets_sent <= few.packets_sent * 1.5);
+    assert!(many.bytes_sent <= few.bytes_sent * 1.5);
 }
 
 #[test]

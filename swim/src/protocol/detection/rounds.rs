@@ -20,6 +20,11 @@ const REPEAT: Duration = Duration::from_millis(100);
 /// periods.
 const FALSE_ALARM_PERIODS: u32 = 10;
 
+/// The additional pings in a round of a member that loses packets. All members gossip each false
+/// suspicion and its refutation, so that traffic would grow with the cluster. With 20% loss, these
+/// pings prevent 59 of 60.
+const PINGS_UNDER_LOSS: u32 = 4;
+
 impl Detection {
     /// ICMP says that nobody listens at this address, so a stream is tried immediately.
     pub(crate) fn handle_refused(&mut self, at: SocketAddr, cx: &mut Context<'_>) {
@@ -258,6 +263,9 @@ impl Detection {
         if cx.config.parts.verdicts && probe_timeout >= cx.config.probe_timeout_max {
             // On a slow link, the detour through a relay may take too long.
             self.ping_again(seq, cx);
+        }
+        if self.loss.is_lossy(cx.now) {
+            (0..PINGS_UNDER_LOSS).for_each(|_| self.ping_again(seq, cx));
         }
         self.probes.widen(seq, relays);
         self.start_stream_probe(seq, cx);

@@ -176,6 +176,11 @@ impl LossMeter {
         })
     }
 
+    /// Whether its connections fail, even if those of all members do.
+    pub(super) fn is_lossy(&self, now: Time) -> bool {
+        self.window.figures(now).general >= WELL
+    }
+
     /// The peer's host has accepted or refused a connection.
     pub(super) fn on_reply(&mut self, stream: StreamId) {
         if let Some(sample) = self.window.find(|sample| sample.stream == stream) {
