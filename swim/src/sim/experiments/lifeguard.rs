@@ -81,7 +81,7 @@ pub(super) static INTERVAL: Experiment = Experiment {
         ),
         (
             "Muster's mark",
-            &["< 5,193", "0", "< 100,771", "", "", "", "", ""],
+            &["< 5,193", "0", "< 111,440", "", "", "", "", ""],
         ),
     ],
     figures: interval_figures,
