@@ -250,7 +250,7 @@ fn a_single_member_does_not_merge_into_a_cluster_that_uses_its_name() {
 
 #[test]
 fn a_cluster_that_was_started_from_copies_of_all_disks_stays_separate() {
-    for seed in seeds_for_cases(0..6, 3) {
+    for seed in seeds_for_cases(0..60, 3) {
         let (cluster, pids) = with_diverging_copies(seed, 3);
         let mut jobs = Jobs::on(cluster, pids);
         let (cluster, ours) = (&mut jobs.cluster, &jobs.pids);

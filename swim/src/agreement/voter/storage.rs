@@ -16,7 +16,7 @@ use crate::agreement::{
 };
 use crate::base::{Time, limits};
 use crate::history::{Format, Lineage, Roster, Version, Voter, VoterId};
-use crate::members::Name;
+use crate::members::{Instance, Name};
 use crate::wire::is_reachable;
 
 /// Tracks what is stored and which saves are in progress.
@@ -56,11 +56,15 @@ struct Essentials {
     configuration: u32,
     bound: Option<Duration>,
     version: Version,
+    /// This member's instance in the view. A roster from before its admission may be older than a
+    /// copy of the cluster's disks. After a restart, it would then join both clusters.
+    admitted: Option<Instance>,
 }
 
 impl Essentials {
-    fn of(roster: &Roster) -> Essentials {
+    fn of(roster: &Roster, me: &Name) -> Essentials {
         Essentials {
+            admitted: roster.entry(me.as_str()).map(|entry| entry.instance),
             lineage: roster.head.lineage,
             configuration: roster.head.voters.configuration,
             version: roster.state.version,
@@ -135,7 +139,7 @@ impl LocalVoter {
             known.retain(|addr| is_reachable(*addr));
             self.saves.addresses = addresses;
         }
-        self.saves.stored = Some(Essentials::of(&roster));
+        self.saves.stored = Some(Essentials::of(&roster, &cx.me.name));
         learner.resume(roster, stored.contains_key(NEWCOMER), self.status(cx), cx);
         learner.set_separate_recovery(
             stored
@@ -186,7 +190,7 @@ impl LocalVoter {
         }) else {
             return;
         };
-        if self.saves.stored != Some(Essentials::of(roster)) {
+        if self.saves.stored != Some(Essentials::of(roster, &cx.me.name)) {
             self.save_roster(learner, cx);
         } else if cx.members.present() > 1
             && self.saves.addresses != self.voters_addresses(learner, cx)
@@ -215,7 +219,9 @@ impl LocalVoter {
         if !self.saves.durable || learner.roster().is_none() {
             return;
         }
-        self.saves.stored = learner.roster().map(Essentials::of);
+        self.saves.stored = learner
+            .roster()
+            .map(|roster| Essentials::of(roster, &cx.me.name));
         let old = self.saves.keys.iter();
         let old = old.filter(|key| {
             *key != ADDRESSES
@@ -280,7 +286,9 @@ impl LocalVoter {
             .chain(self.roster_writes(learner))
             .chain(log)
             .collect();
-        self.saves.stored = learner.roster().map(Essentials::of);
+        self.saves.stored = learner
+            .roster()
+            .map(|roster| Essentials::of(roster, &cx.me.name));
         self.saves.addresses = self.voters_addresses(learner, cx);
         writes.push(self.saves.addresses_write());
         self.saves.records.clear();
