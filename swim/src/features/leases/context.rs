@@ -119,17 +119,16 @@ impl LeaseContext<'_> {
         until.min(self.now + limits::LOCK_LEASE)
     }
 
-    /// The longest renewal to ask for, if the coordinator has not `answered` for a while. `until`
-    /// is the latest end of the leases.
+    /// The longest renewal to ask for now, if renewals have been `unanswered` since that time.
+    /// `until` is the latest end of the leases.
     ///
     /// A host that can only send would otherwise extend its lease at the coordinator until its
     /// holder has stopped, and the lock would then be vacant for a whole lease.
-    pub(crate) fn renewal_limit_ms(&self, answered: Time, until: Option<Time>) -> Option<u32> {
-        let (left, step) = (
-            until?.since(self.now),
-            RESPONSE_TIMEOUT + self.time_to_coordinator(),
-        );
-        (self.now.since(answered) > step).then(|| millis(left + left / DRIFT_DIVISOR + step))
+    pub(crate) fn renewal_limit_ms(&self, unanswered: Time, until: Option<Time>) -> Option<u32> {
+        let left = until?.since(self.now);
+        let step = RESPONSE_TIMEOUT + self.time_to_coordinator();
+        let silence = self.now.since(unanswered) + self.timing().renewal();
+        (silence > step).then(|| millis(left + left / DRIFT_DIVISOR + step))
     }
 
     /// The length of a lease that this coordinator renews now, within the holder's limit.

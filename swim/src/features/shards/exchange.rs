@@ -126,10 +126,11 @@ impl Shards {
         let workers = self.local.workers.iter();
         let workers = workers.filter(|(_, worker)| worker.link.is_known && worker.is_alive());
         let until = workers.clone().filter_map(|(_, worker)| worker.until).max();
-        let limit_ms = cx.renewal_limit_ms(self.local.answered, until);
-        let fields = Fields::default().with(RENEWAL_LIMIT, limit_ms.as_ref());
         let workers: Vec<_> = workers.map(|(id, worker)| (*id, worker.version)).collect();
         if let Some((to, ..)) = cx.leader.clone().filter(|_| !workers.is_empty()) {
+            let unanswered = *self.local.unanswered.get_or_insert(cx.now);
+            let limit_ms = cx.renewal_limit_ms(unanswered, until);
+            let fields = Fields::default().with(RENEWAL_LIMIT, limit_ms.as_ref());
             let purpose = Purpose::Renewal(workers.clone(), cx.now);
             let from = cx.requester(&mut self.session);
             let timeout = cx.lease_timeout();
@@ -152,7 +153,7 @@ impl Shards {
         let Ok(Response::Renewed { lease_ms, stale }) = response else {
             return;
         };
-        self.local.answered = cx.now;
+        self.local.unanswered = None;
         let lease = Lease::new(asked, lease_ms);
         for (id, version) in workers {
             let worker = self.local.workers.get_mut(&id);
@@ -184,7 +185,7 @@ impl Shards {
         let (mut workers, mut must_pause) = (sent.workers.into_iter(), false);
         if let Ok(Response::Reported { lease_ms, statuses }) = response {
             self.local.closed.retain(|id, _| !sent.closed.contains(id));
-            self.local.answered = cx.now;
+            self.local.unanswered = None;
             let lease = Lease::new(sent.at, lease_ms);
             for (status, id) in statuses.into_iter().zip(workers.by_ref()) {
                 if !self.on_status(id, status, lease, cx) {

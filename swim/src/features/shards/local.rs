@@ -15,8 +15,8 @@ use crate::members::{Instance, Name};
 
 #[derive(Debug, Default)]
 pub(super) struct Local {
-    /// When the coordinator last answered a report or a renewal.
-    pub(super) answered: Time,
+    /// When the first renewal since the coordinator's last answer was sent.
+    pub(super) unanswered: Option<Time>,
     pub(super) workers: BTreeMap<WorkerId, Worker>,
     /// The workers that have stopped, until the coordinator has acknowledged that.
     pub(super) closed: BTreeMap<WorkerId, (ShardCause, Time)>,

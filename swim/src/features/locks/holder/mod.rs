@@ -40,8 +40,8 @@ enum Timer {
 
 #[derive(Debug, Default)]
 pub(crate) struct Holder {
-    /// When the coordinator last answered a request.
-    answered: Time,
+    /// When the first renewal since the coordinator's last answer was sent.
+    unanswered: Option<Time>,
     /// The instance that this process had at its first lock request. It stays the same if the
     /// process continues as a new instance.
     session: Option<Instance>,

@@ -351,11 +351,12 @@ impl Holder {
             Stage::Held(hold) => Some(hold.until),
             Stage::Waits { .. } | Stage::Offered(_) | Stage::Lost => None,
         });
-        let limit_ms = cx.renewal_limit_ms(self.answered, ends.max());
+        let until = ends.max();
         let tokens: Vec<Token> = renewed.filter_map(LocalRequest::token).collect();
-        if self.told != cx.leader {
+        if self.told != cx.leader || tokens.is_empty() {
             return;
         }
+        let limit_ms = cx.renewal_limit_ms(*self.unanswered.get_or_insert(cx.now), until);
         for (at, tokens) in tokens.chunks(RENEWED).enumerate() {
             let from = cx.requester(&mut self.session);
             let sent = Sent::Renewal(tokens.iter().copied().collect(), cx.now);
@@ -404,7 +405,7 @@ impl Holder {
         cx: &mut LeaseContext<'_>,
     ) {
         if response.is_ok() {
-            self.answered = cx.now;
+            self.unanswered = None;
         }
         match (sent, response) {
             (Sent::Wants(ids, asked, form), Ok(Response::Stand { lease_ms, stands })) => {
