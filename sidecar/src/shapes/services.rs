@@ -7,9 +7,10 @@ use muster_swim::{AppHealth, Endpoint};
 pub(crate) fn endpoint_health(endpoint: &Endpoint) -> (AppHealth, &'static str) {
     match endpoint.state {
         state if state.is_ready() && !endpoint.is_listed => {
-            match endpoint.is_degraded() && !endpoint.is_unreachable {
-                true => (AppHealth::Failing, "member-degraded"),
-                false => (AppHealth::Failing, "member-unreachable"),
+            if endpoint.is_degraded() && !endpoint.is_unreachable {
+                (AppHealth::Failing, "member-degraded")
+            } else {
+                (AppHealth::Failing, "member-unreachable")
             }
         }
         state => (state.health(), state.as_str()),

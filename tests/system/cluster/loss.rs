@@ -35,9 +35,10 @@ fn wait_output(cluster: &Cluster, arguments: &[&str], texts: &[&str]) -> String 
     cluster.wait(TIMEOUT, &arguments.join(" "), |cluster| {
         let printed = cluster.host(1).muster(arguments)?;
         output.replace(printed.clone());
-        match texts.iter().all(|text| printed.contains(text)) {
-            true => Ok(()),
-            false => Err(printed),
+        if texts.iter().all(|text| printed.contains(text)) {
+            Ok(())
+        } else {
+            Err(printed)
         }
     });
     output.into_inner()

@@ -105,9 +105,9 @@ pub(super) fn attribute<'a>(
         let accusers: Option<Vec<usize>> = accusers
             .map(|(by, record)| incident_of(by, record).filter(is_absence))
             .collect();
-        let accusers = accusers
-            .filter(|of| all[at].what == Type::Absence(Absence::Degraded) && !of.is_empty())
-            .filter(|_| all[at].loss_percent().is_none());
+        let is_disputed =
+            all[at].what == Type::Absence(Absence::Degraded) && all[at].loss_percent().is_none();
+        let accusers = accusers.filter(|accusers| is_disputed && !accusers.is_empty());
         let agreed = all[at]
             .episodes
             .iter()

@@ -72,12 +72,14 @@ pub(super) fn check(open: &OpenProblems, report: &StatusReport) -> Vec<Finding> 
             .iter()
             .filter(|of| check_of(of, &status.name) == Some(check));
         let before = findings.len();
-        findings.extend(
-            own.map(|of| match check != "work" && of.severity == "critical" {
-                true => Finding::fail(check, &of.summary, &of.advice),
-                false => Finding::warn(check, &of.summary, &of.advice),
-            }),
-        );
+        for problem in own {
+            let finding = if check != "work" && problem.severity == "critical" {
+                Finding::fail(check, &problem.summary, &problem.advice)
+            } else {
+                Finding::warn(check, &problem.summary, &problem.advice)
+            };
+            findings.push(finding);
+        }
         findings.extend(
             otherwise
                 .filter(|_| findings.len() == before)

@@ -145,13 +145,15 @@ fn evidence_lines(
 }
 
 fn loss_line(loss: &Loss) -> String {
-    let peers = match loss.peers.is_empty() {
-        true => String::new(),
-        false => format!(", most often to {}", printable(&loss.peers.join(", "))),
+    let peers = if loss.peers.is_empty() {
+        String::new()
+    } else {
+        format!(", most often to {}", printable(&loss.peers.join(", ")))
     };
-    let work = match loss.severe {
-        true => "traffic, shards and locks",
-        false => "traffic and shards",
+    let work = if loss.severe {
+        "traffic, shards and locks"
+    } else {
+        "traffic and shards"
     };
     format!(
         "It {}{peers}. Better members take over its {work} where they can.",

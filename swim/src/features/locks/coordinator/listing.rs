@@ -117,7 +117,8 @@ impl Lock {
 
     fn live_queue(&self, cx: &LeaseContext<'_>) -> impl Iterator<Item = &Waiter> {
         self.queue()
-            .filter(|of| !of.is_silent(cx.now) && cx.standing(&of.requester.name).is_present())
+            .filter(|waiter| !waiter.is_silent(cx.now))
+            .filter(|waiter| cx.standing(&waiter.requester.name).is_present())
     }
 
     /// The waiters in order. One that has been offered the lock waits until it accepts.
