@@ -12,8 +12,8 @@ use crate::shapes::{Loss, MemberReport};
 /// The most members that a summary describes.
 const DESCRIBED: usize = 4;
 
-pub(crate) const LOSS_ADVICE: &str = "check its network card, cable, bond and switch port (`ip -s \
-                                      link`), and the firewalls between it and its peers";
+/// A member whose loss is below this percentage only waits for its return.
+const RECOVERED: u8 = 10;
 
 /// A member that may have a problem. It has not left, and no operator has removed it.
 pub(crate) struct TroubledMember {
@@ -44,7 +44,19 @@ impl Trouble {
 /// `loses packets (75% of its new connections fail)`.
 pub(crate) fn describe_loss(loss: &Loss) -> String {
     let percent = loss.percent;
+    if percent < RECOVERED {
+        return format!("lost packets until recently ({percent}% of its new connections fail now)");
+    }
     format!("loses packets ({percent}% of its new connections fail)")
+}
+
+pub(crate) fn loss_advice(loss: &Loss) -> &'static str {
+    if loss.percent < RECOVERED {
+        "it gets work again once it has been well for 5 s, or for up to 5 minutes after relapses"
+    } else {
+        "check its network card, cable, bond and switch port (`ip -s link`), and the firewalls \
+         between it and its peers"
+    }
 }
 
 pub(crate) fn of_members(troubled: &[TroubledMember], now: Millis) -> Vec<OpenProblem> {
@@ -116,7 +128,6 @@ fn describe(trouble: Trouble, report: &MemberReport, now: Millis) -> String {
 
 fn advice(trouble: Trouble, first: &MemberReport) -> String {
     let action = match trouble {
-        _ if first.loss.is_some() => LOSS_ADVICE,
         Trouble::Rejoining => {
             "it is readmitted once it has been reachable for 5 s, or for up to 5 minutes after \
              repeated removals. If that does not happen, its link may be flapping and losing \
@@ -127,5 +138,6 @@ fn advice(trouble: Trouble, first: &MemberReport) -> String {
              will not return, run `muster remove`"
         }
     };
+    let action = first.loss.as_ref().map_or(action, loss_advice);
     format!("`muster explain {}` shows why; {action}", first.member.name)
 }

@@ -18,7 +18,7 @@ pub(crate) use self::agent::{
     SLOW_DISK_ADVICE, describe_membership, describe_slow_disk, of_agent, of_client_limit,
     of_unsupported, unsupported_advice,
 };
-pub(crate) use self::members::{LOSS_ADVICE, TroubledMember, describe_loss, of_members};
+pub(crate) use self::members::{TroubledMember, describe_loss, loss_advice, of_members};
 pub(crate) use self::pages::{Pages, ProblemPage, Rank};
 pub(crate) use self::risks::{of_ineligible_standbys, of_mixed_service, of_retained_timing};
 pub(crate) use self::work::{of_condition, of_crash_loop, of_failing_app};

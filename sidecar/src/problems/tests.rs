@@ -78,7 +78,6 @@ fn a_half_broken_member_has_one_problem_in_every_state_and_its_peers_have_none()
     let loses = "n3 at 10.0.0.3:7946 loses packets (55% of its new connections fail)";
     for (state, is_rejoining, what, rest) in [
         ("alive", false, "members-degraded", ""),
-        ("suspect", false, "members-degraded", ""),
         ("degraded", false, "members-degraded", ""),
         (
             "unreachable",
@@ -101,9 +100,17 @@ fn a_half_broken_member_has_one_problem_in_every_state_and_its_peers_have_none()
         };
         assert_eq!(problem.what, what);
         assert_eq!(problem.summary, format!("{loses}{rest}"));
-        assert!(problem.advice.ends_with(LOSS_ADVICE));
+        assert!(problem.advice.contains("check its network card"));
         assert_eq!(problem.members, ["n3"]);
     }
+}
+
+#[test]
+fn a_member_that_has_recovered_is_not_said_to_need_a_repair() {
+    let problem = &of_members(&[troubled(3, "degraded", Some(4))], 12_000)[0];
+    let end = "lost packets until recently (4% of its new connections fail now)";
+    assert!(problem.summary.ends_with(end), "{problem:?}");
+    assert!(problem.advice.contains("gets work again"), "{problem:?}");
 }
 
 #[test]

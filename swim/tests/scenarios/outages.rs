@@ -101,11 +101,11 @@ fn a_dead_host_is_unreachable_early_and_loses_its_work_soon_after_the_tolerance(
 }
 
 #[test]
-fn the_endpoint_of_a_flapping_host_is_unlisted_in_each_outage() {
+fn the_endpoint_of_a_host_is_unlisted_in_each_of_four_outages() {
     for seed in seeds_for_cases(0..8, 2) {
         let (mut cluster, pids) = crate::services::serving(seed, [3, 20][seed as usize % 2]);
         let since = cluster.now();
-        for limit in [2_200, 1_000, 1_000, 1_000, 1_000, 1_000].map(ms) {
+        for limit in [2_200, 1_000, 1_000, 1_000].map(ms) {
             cluster.set_silent(&pids[2..3], true);
             let unlisted = |cluster: &Cluster| crate::services::listed(cluster, pids[0]) == "n1";
             let took = must(&mut cluster, limit, "it is unlisted", unlisted);

@@ -87,6 +87,7 @@ pub(super) fn outages(report: &StatusReport) -> Vec<Finding> {
 pub(super) fn timers(status: &Status, is_unheard: bool) -> Finding {
     let state = match status.health {
         0 => "the agent keeps up",
+        1..STARVED if status.stats.late == 0 => "the agent is poorly connected",
         1..STARVED => "the agent is sometimes slow",
         _ => "the agent is short of CPU or poorly connected",
     };

@@ -95,7 +95,7 @@ pub(super) fn own_loss(loss: &Loss) -> Finding {
     if !loss.peers.is_empty() {
         found = format!("{found}, most often to {}", loss.peers.join(", "));
     }
-    Finding::fail("loss", found, problems::LOSS_ADVICE)
+    Finding::fail("loss", found, problems::loss_advice(loss))
 }
 
 /// `None` if a check of this host says more about it.

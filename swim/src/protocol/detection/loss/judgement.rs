@@ -64,10 +64,13 @@ impl Judgement {
 
     fn consider(&mut self, measurement: Measurement, now: Time) -> Option<Mark> {
         let figures = measurement.figures;
-        let excess = figures.sustained.saturating_sub(measurement.baseline?);
+        let baseline = measurement.baseline?;
+        let loses = figures.sustained.saturating_sub(baseline) >= DEGRADED;
+        // The answers predate this outage, so a small excess does not show that the peers lack it.
+        let flaps = figures.is_flapping && figures.sustained >= WELL && baseline < WELL / 2;
         // When a partition heals, the answers of the larger side lower the baseline of the smaller
         // side, whose failures are still in the window.
-        if excess < DEGRADED || !figures.is_ongoing || !measurement.has_quorum {
+        if !(loses || flaps) || !figures.is_ongoing || !measurement.has_quorum {
             return None;
         }
         self.episodes = removals_after(self.episodes, now.since(self.changed));
@@ -81,14 +84,18 @@ impl Judgement {
     fn review(&mut self, mark: Mark, measurement: Measurement, now: Time) -> Option<Mark> {
         let figures = measurement.figures;
         let baseline = measurement.baseline.unwrap_or(0);
-        if figures.general.saturating_sub(baseline) < WELL {
-            let wait = readmission_wait(measurement.readmission, self.episodes);
-            return (now.since(self.troubled) < wait).then_some(mark);
+        let is_well = figures.general.saturating_sub(baseline) < WELL;
+        if !is_well {
+            self.troubled = now;
         }
-        self.troubled = now;
+        let wait = readmission_wait(measurement.readmission, self.episodes);
+        if is_well && now.since(self.troubled) >= wait {
+            return None;
+        }
         let is_severe = mark.is_severe || figures.sustained > SEVERE;
+        // An operator who has repaired the host must not keep reading the old figure.
         let is_outdated = figures.overall.abs_diff(mark.percent) >= NOTABLE
-            && now.since(self.changed) >= measurement.window;
+            && (is_well || now.since(self.changed) >= measurement.window);
         if is_severe == mark.is_severe && !is_outdated {
             return Some(mark);
         }

@@ -79,6 +79,7 @@ fn measured(loss: u8, baseline: u8) -> Measurement {
             general: loss,
             sustained: loss,
             is_ongoing: true,
+            is_flapping: false,
         },
         baseline: Some(baseline),
         has_quorum: true,
@@ -108,8 +109,11 @@ fn each_relapse_lengthens_the_wait_until_an_hour_has_passed() {
     let mut judgement = Judgement::default();
     for (start, wait) in [(0, 5), (100, 30), (1_000, 120), (5_000, 5)] {
         assert!(judgement.update(measured(50, 0), at(start)));
-        let well = (1..).find(|time| judgement.update(measured(9, 0), at(start + time)));
-        assert_eq!((well, judgement.mark), (Some(wait), None));
+        for time in 1..=wait {
+            judgement.update(measured(9, 0), at(start + time));
+            let percent = judgement.mark.map(|mark| mark.percent);
+            assert_eq!(percent, (time < wait).then_some(9));
+        }
     }
 }
 

@@ -13,8 +13,15 @@ pub(super) const SAMPLES: u32 = 120;
 /// The number of samples that show whether a loss goes on.
 const RECENT: usize = 12;
 
-/// A long outage is remembered for this many windows.
-const REMEMBERED: u32 = 3;
+/// So many failed samples in a row are an outage.
+const OUTAGE: usize = 4;
+
+/// A link flaps if it has this many outages within so many windows.
+const OUTAGES: usize = 5;
+const REMEMBERED: u32 = 6;
+
+/// It also flaps if it has two that exceed the tolerance within so many windows.
+const REMEMBERED_LONG: u32 = 3;
 
 /// The number of answers that a baseline needs.
 const ANSWERS: usize = 3;
@@ -46,20 +53,28 @@ pub(super) struct Figures {
     pub(super) overall: u8,
     /// Without the worst peer, which may be the faulty one.
     pub(super) general: u8,
-    /// Also without the longest outage, unless that is a relapse. Missing samples count as passed.
+    /// Also without the longest outage, unless the link flaps. Missing samples count as passed.
     pub(super) sustained: u8,
     /// Whether connections still fail.
     pub(super) is_ongoing: bool,
+    /// Whether an outage is in progress, and is one too many.
+    pub(super) is_flapping: bool,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Outage {
+    ended: Time,
+    /// Whether it exceeded the tolerance.
+    is_long: bool,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Window {
     /// Oldest first.
     samples: VecDeque<Sample>,
-    /// When the last outage ended that was longer than the tolerance.
-    long_outage: Option<Time>,
-    /// Whether another such outage is in progress.
-    has_relapsed: bool,
+    /// The recent outages that have ended, oldest first.
+    outages: Vec<Outage>,
+    is_flapping: bool,
 }
 
 impl Window {
@@ -79,20 +94,29 @@ impl Window {
         }
     }
 
-    /// One outage is an accident. A second one that is longer than the tolerance shows a flapping
-    /// link, even if a window never holds both.
+    /// A few outages are accidents. More of them show a flapping link, even if no window holds
+    /// enough of them for a sustained loss.
     pub(super) fn note_outages(&mut self, tolerance: Duration, length: Duration, now: Time) {
-        let (mut start, mut is_long, mut ended) = (None, false, self.long_outage);
-        for sample in self.settled(now) {
+        let mut outages = std::mem::take(&mut self.outages);
+        let known = outages.last().map_or(Time::ZERO, |last| last.ended);
+        let (mut start, mut failed, mut is_long) = (None, 0, false);
+        for sample in self.settled(now).filter(|sample| sample.sent > known) {
             if sample.has_passed {
-                ended = if is_long { Some(sample.sent) } else { ended };
-                (start, is_long) = (None, false);
+                let ended = sample.sent;
+                outages.extend((failed >= OUTAGE).then_some(Outage { ended, is_long }));
+                (start, failed, is_long) = (None, 0, false);
             } else {
+                failed += 1;
                 is_long = sample.sent.since(*start.get_or_insert(sample.sent)) > tolerance;
             }
         }
-        self.long_outage = ended.filter(|at| now.since(*at) < length * REMEMBERED);
-        self.has_relapsed = is_long && self.long_outage.is_some();
+        outages.retain(|outage| now.since(outage.ended) < length * REMEMBERED);
+        let had_long = outages
+            .iter()
+            .any(|outage| outage.is_long && now.since(outage.ended) < length * REMEMBERED_LONG);
+        self.is_flapping =
+            failed >= OUTAGE && (outages.len() + 1 >= OUTAGES || is_long && had_long);
+        self.outages = outages;
     }
 
     /// Discards the samples that were still open at this time.
@@ -130,7 +154,7 @@ impl Window {
             run = if sample.has_passed { 0 } else { run + 1 };
             outage = outage.max(run);
         }
-        let outage = if self.has_relapsed { 0 } else { outage };
+        let outage = if self.is_flapping { 0 } else { outage };
         let ((failed, count), (failed_others, count_others)) = (tally(all), tally(others));
         let unobserved = SAMPLES.saturating_sub(count);
         Figures {
@@ -138,6 +162,7 @@ impl Window {
             general: percent(failed_others, count_others),
             sustained: percent(failed_others - outage, count_others - outage + unobserved),
             is_ongoing: self.is_ongoing(now),
+            is_flapping: self.is_flapping,
         }
     }
 
