@@ -37,7 +37,7 @@ groups:
           description: "Find it with `muster members --state dead`, and the cause with `muster explain NAME`. Then restart it, or run `muster remove NAME` if it will not return."
           manual: docs/events.md#why-was-it-removed
 
-      # A member that loses packets is often suspect instead of degraded, but its own figure stays.
+      # A member that loses packets may be unreachable instead of degraded, but its own figure stays.
       - alert: MusterDegraded
         expr: max by (job) (muster_members{state="degraded"} or muster_connection_failure_ratio) > 0
         for: 1m

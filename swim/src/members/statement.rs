@@ -11,7 +11,7 @@ use super::apps::AppsRef;
 use super::name::{NameHash, NameRef};
 use super::tags::TagsRef;
 use super::{Apps, Name, Tags};
-use crate::base::{VoterId, limits};
+use crate::base::{State, VoterId, limits};
 
 /// Identifies one run of a member. A later start has a larger number. The sidecar uses the Unix
 /// time in microseconds, which JSON represents exactly.
@@ -264,6 +264,18 @@ impl Statement {
     /// The rank by which this statement is compared.
     pub fn rank(&self) -> Rank {
         Rank::new(self.record.instance, self.record.incarnation, self.status)
+    }
+
+    /// The member's state according to gossip alone. One that loses packets is suspected again and
+    /// again, which is no news.
+    pub(crate) fn state(&self) -> State {
+        match self.status {
+            Status::Alive | Status::Suspect if self.record.tags.loss().is_some() => State::Degraded,
+            Status::Alive => State::Alive,
+            Status::Suspect => State::Suspect,
+            Status::Unreachable => State::Unreachable,
+            Status::Left => State::Left,
+        }
     }
 
     /// Whether the statement differs from `before` only in its status and incarnation, and neither

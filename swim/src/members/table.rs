@@ -132,13 +132,7 @@ impl Member {
 
     /// Its state according to gossip alone, without any verdict.
     pub(crate) fn state(&self) -> State {
-        match self.statement.status {
-            Status::Alive if self.statement.record.tags.loss().is_some() => State::Degraded,
-            Status::Alive => State::Alive,
-            Status::Suspect => State::Suspect,
-            Status::Unreachable => State::Unreachable,
-            Status::Left => State::Left,
-        }
+        self.statement.state()
     }
 
     /// Its bucket among `count` buckets. `count` must be a power of two.
@@ -364,13 +358,9 @@ impl Table {
         if old_rank.instance != new_rank.instance {
             (member.round_trip, member.end) = (RoundTrip::default(), None);
         }
-        if old_rank.status != new_rank.status || old_rank.instance != new_rank.instance {
+        if member.statement.state() != statement.state() || old_rank.instance != new_rank.instance {
             member.since = now;
             member.lost_before_s = 0;
-        }
-        let has_loss = |statement: &Statement| statement.record.tags.loss().is_some();
-        if new_rank.status == Status::Alive && has_loss(&member.statement) != has_loss(&statement) {
-            member.since = now;
         }
         if new_rank.status != Status::Left || old_rank.instance != new_rank.instance {
             member.left_directly = false;

@@ -220,6 +220,54 @@ fn four_short_outages_degrade_nobody() {
     }
 }
 
+#[test]
+fn a_link_that_keeps_flapping_degrades_its_host_unless_all_links_do() {
+    for seed in seeds_for_cases(0..60, 6) {
+        let (down, period) = [(1_500, 5_000), (1_000, 4_000), (1_800, 8_000)][seed as usize % 3];
+        let mut site = Site::new(seed, 7, 0);
+        let (victim, began) = (site.pids[seed as usize / 3 % 2], site.cluster.now());
+        for _ in 0..7 {
+            site.cluster.set_silent(&site.pids, true);
+            site.run(ms(down));
+            site.cluster.set_silent(&site.pids, false);
+            site.run(ms(period - down));
+        }
+        let degraded = all_events(&site.cluster, "member-degraded", began);
+        assert_eq!(degraded, [], "seed {seed}");
+        site.run(secs(60));
+        site.suffer(victim, Fault::Flapping(down, period), secs(60));
+        let settled = site.cluster.now();
+        site.suffer(victim, Fault::Flapping(down, period), SPAN);
+        for observer in site.others(victim) {
+            let lists = &site.lists[&observer];
+            let is_steady = lists.iter().all(|(at, _)| *at < settled);
+            assert!(
+                is_steady && !site.is_listed(observer, victim),
+                "seed {seed}: settled at {settled:?}, {:?}",
+                lists.last()
+            );
+        }
+    }
+}
+
+/// Its programs and the history would otherwise take each refutation for a recovery.
+#[test]
+fn suspicions_do_not_interrupt_the_state_of_a_degraded_member() {
+    for seed in seeds(0..10) {
+        let mut site = Site::new(seed, 5, 0);
+        let (victim, observer) = (site.pids[1], site.pids[2]);
+        site.suffer(victim, Fault::Loss(0, 65), secs(15));
+        let refutations = |site: &Site| site.cluster.node(victim).stats().refutations;
+        let (degraded, before) = (site.cluster.now(), refutations(&site));
+        site.run(SPAN);
+        assert!(refutations(&site) > before, "seed {seed}");
+        for kind in ["member-suspect", "member-reachable"] {
+            let times = event_times(&site.cluster, observer, victim, kind, degraded);
+            assert_eq!(times, [], "seed {seed}: {kind}");
+        }
+    }
+}
+
 /// The first outage of a coordinator may be over before its successor could remove it.
 #[test]
 fn a_second_long_outage_degrades_a_host() {

@@ -45,10 +45,13 @@ impl Membership {
             Status::Alive if info.state == State::Unreachable => {
                 (unreachable(UnreachableCause::Verdict), None)
             }
-            Status::Alive if held_status != Some(Status::Alive) => {
+            Status::Alive if held_status != Some(Status::Alive) && !has_loss(&member.statement) => {
                 (Some(EventKind::Reachable), updated)
             }
-            Status::Alive => (None, updated),
+            Status::Alive => (
+                loss_event(held.as_ref(), &info, &member.statement, cx),
+                updated,
+            ),
             Status::Unreachable if held_status == Some(Status::Unreachable) => (updated, None),
             Status::Unreachable => {
                 let by = self.me.name.clone();
@@ -62,10 +65,7 @@ impl Membership {
             Status::Left => (verdict.or(unreachable(UnreachableCause::Goodbye)), None),
             Status::Suspect => (None, None),
         };
-        let change = held
-            .as_ref()
-            .and_then(|held| loss_event(held, &info, &member.statement, cx));
-        for kind in first.into_iter().chain(change).chain(second) {
+        for kind in first.into_iter().chain(second) {
             cx.report(info.clone(), kind);
         }
         if held.is_none() {
@@ -89,27 +89,28 @@ impl Membership {
     }
 }
 
-/// The event for a member whose record has gained a loss, or has lost it.
+fn has_loss(statement: &Statement) -> bool {
+    statement.state() == State::Degraded
+}
+
+/// The event for a member that has become degraded for its loss, or has recovered from that.
 fn loss_event(
-    before: &Statement,
+    before: Option<&Statement>,
     info: &MemberInfo,
     after: &Statement,
     cx: &Context<'_>,
 ) -> Option<EventKind> {
-    let has_loss = |statement: &Statement| statement.record.tags.loss().is_some();
     let entry = cx
         .agreed
         .roster()
         .and_then(|roster| roster.entry(info.name.as_str()));
     let is_marked = entry.is_some_and(|entry| entry.instance == info.instance && entry.degraded);
-    if is_marked || has_loss(before) == has_loss(after) {
-        None
-    } else if info.state == State::Degraded {
+    let was_degraded =
+        before.is_some_and(|held| has_loss(held) || is_marked && held.status == Status::Alive);
+    if info.state == State::Degraded && has_loss(after) && !was_degraded {
         Some(EventKind::Degraded { evidence: None })
     } else {
-        // A member that was not alive is reported as reachable anyway.
-        (info.state == State::Alive && before.status == Status::Alive)
-            .then_some(EventKind::Reachable)
+        (info.state == State::Alive && was_degraded).then_some(EventKind::Reachable)
     }
 }
 

@@ -177,7 +177,7 @@ impl Membership {
         let info = self
             .info(name.as_str(), cx.agreed)
             .expect("it was just merged");
-        if info.state != State::Unreachable {
+        if !matches!(info.state, State::Unreachable | State::Degraded) {
             let by = by.clone();
             cx.report(info, EventKind::Suspect { by, silence });
         }

@@ -22,8 +22,6 @@ pub(in crate::sim) struct Watch {
     apps: ReportedApps,
     /// The last instance of each member that was reported as up in the current history.
     ups: HashMap<Name, Instance>,
-    /// The member and the time of the last event, if that was `member-reachable`.
-    last_reachable: Option<(Name, Time)>,
     family: Option<u64>,
     /// The node's own instances that it reported as removed by a verdict since the last step.
     removed: Vec<Instance>,
@@ -59,7 +57,6 @@ impl Watch {
             seen: HashMap::new(),
             apps: ReportedApps::default(),
             ups: HashMap::new(),
-            last_reachable: None,
             family: None,
             removed: Vec::new(),
             reported_coordinator: false,
@@ -165,8 +162,6 @@ impl Watch {
         }
         self.compare_with_before(event, !expected.is_empty(), now, found);
         self.seen.insert(member.name.clone(), Seen::of(member));
-        self.last_reachable =
-            (event.kind == EventKind::Reachable).then(|| (member.name.clone(), event.time));
     }
 
     /// Compares an event with the earlier events about the same member.
@@ -200,10 +195,7 @@ impl Watch {
                 | EventKind::AppDown { .. }
                 | EventKind::AppHealth { .. }
         );
-        // A record that refutes a suspicion may also bring a loss.
-        let is_with_refutation = matches!(event.kind, EventKind::Degraded { .. })
-            && self.last_reachable == Some((member.name.clone(), event.time));
-        if *before == Seen::of(member) && !changed_too && !is_with_refutation {
+        if *before == Seen::of(member) && !changed_too {
             self.report(Property::NoNewsTwice, now, format!("{event:?}"), found);
         }
     }
