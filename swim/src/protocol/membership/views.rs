@@ -10,7 +10,7 @@ use super::{Context, Membership, apps, notify_catalog, notify_coordinator, with_
 use crate::agreement::{Adopted, Applied, Input as ToReplica, Replica, VisibleState};
 use crate::base::limits;
 use crate::history::{Cut, Evidence, Finding, Leader, Transition, Verdict};
-use crate::members::{Instance, MemberId, Name, Record, Status};
+use crate::members::{Instance, Member, MemberId, Name, Record, Status};
 use crate::runtime::{
     AppDownCause, Change, DeadCause, Event, EventKind, MemberInfo, ProbeFailure, RemovedCause,
     State, ToDetection, ToGossip, ToParticipation, ToSync, UnreachableCause,
@@ -144,6 +144,9 @@ impl Membership {
             {
                 self.note_host_failure(name, evidence().as_deref(), cx);
             }
+            // Its loss has been reported already.
+            Transition::Degraded(name, _)
+                if self.table.get(name.as_str()).map(Member::state) == Some(State::Degraded) => {}
             Transition::Degraded(name, instance) => {
                 let kind = EventKind::Degraded {
                     evidence: evidence(),

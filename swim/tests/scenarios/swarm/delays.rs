@@ -338,6 +338,11 @@ fn an_accuser_whose_link_has_just_become_slow_gets_nobody_marked() {
 }
 
 #[test]
+fn two_hosts_behind_a_slow_link_do_not_take_late_answers_for_outages() {
+    [98, 296].into_iter().for_each(run);
+}
+
+#[test]
 fn slow_links_do_no_harm() {
     seeds(2_000..2_010).into_iter().for_each(run);
 }

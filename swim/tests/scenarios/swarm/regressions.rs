@@ -235,6 +235,10 @@ pub(super) const REGRESSIONS: &[(u64, &str)] = &[
         198,
         "a last inquiry that ended immediately was repeated without end",
     ),
+    (
+        376,
+        "a mark for an outage was reported for a member that was degraded for its loss already",
+    ),
 ];
 
 /// The first this many seeds only reproduce their bugs without encryption.

@@ -193,7 +193,10 @@ impl LossMeter {
         if let Some(sample) = self.window.find(is_answered) {
             sample.peer_loss = Some(percent);
             // On a path this slow, the connection may have timed out without any loss.
-            sample.has_passed |= now.since(sample.sent) > Role::FIRST_SYN / 2;
+            if now.since(sample.sent) > Role::FIRST_SYN / 2 {
+                sample.has_passed = true;
+                self.window.forget_outages(now);
+            }
         }
     }
 

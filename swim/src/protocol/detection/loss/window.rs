@@ -74,6 +74,8 @@ pub(super) struct Window {
     samples: VecDeque<Sample>,
     /// The recent outages that have ended, oldest first.
     outages: Vec<Outage>,
+    /// The samples up to this time are part of no further outage.
+    counted: Time,
     is_flapping: bool,
 }
 
@@ -98,9 +100,11 @@ impl Window {
     /// enough of them for a sustained loss.
     pub(super) fn note_outages(&mut self, tolerance: Duration, length: Duration, now: Time) {
         let mut outages = std::mem::take(&mut self.outages);
-        let known = outages.last().map_or(Time::ZERO, |last| last.ended);
         let (mut start, mut failed, mut is_long) = (None, 0, false);
-        for sample in self.settled(now).filter(|sample| sample.sent > known) {
+        for sample in self
+            .settled(now)
+            .filter(|sample| sample.sent > self.counted)
+        {
             if sample.has_passed {
                 let ended = sample.sent;
                 outages.extend((failed >= OUTAGE).then_some(Outage { ended, is_long }));
@@ -110,6 +114,8 @@ impl Window {
                 is_long = sample.sent.since(*start.get_or_insert(sample.sent)) > tolerance;
             }
         }
+        let last_end = outages.last().map_or(Time::ZERO, |last| last.ended);
+        self.counted = self.counted.max(last_end);
         outages.retain(|outage| now.since(outage.ended) < length * REMEMBERED);
         let had_long = outages
             .iter()
@@ -117,6 +123,12 @@ impl Window {
         self.is_flapping =
             failed >= OUTAGE && (outages.len() + 1 >= OUTAGES || is_long && had_long);
         self.outages = outages;
+    }
+
+    /// On a slow link, all samples look failed until their late answers arrive.
+    pub(super) fn forget_outages(&mut self, now: Time) {
+        self.outages.clear();
+        self.counted = now;
     }
 
     /// Discards the samples that were still open at this time.
