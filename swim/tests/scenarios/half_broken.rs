@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use muster_swim::sim::{Cluster, Dice, Launch, Pid};
-use muster_swim::{LockUpdate, NewLock, State, Time};
+use muster_swim::{LockUpdate, NewLock, ProtocolSettings, State, Time};
 
+use crate::jobs::Jobs;
 use crate::services::{all_list, listed, serving};
 use crate::support::*;
 use crate::verdicts::{agreed, agreed_with, coordinator};
@@ -345,6 +346,34 @@ fn a_degraded_coordinator_is_replaced() {
         must(&mut cluster, secs(20), "another one decides", |cluster| {
             coordinator(cluster).is_some_and(|next| next != leader)
         });
+    }
+}
+
+/// Two bits of the seed say in which directions each voter is cut off from the coordinator.
+#[test]
+fn a_coordinator_that_reaches_only_some_voters_ends_no_job_on_other_hosts() {
+    const TO_THREE: u64 = 0b00_01_01_01;
+    for seed in seeds(0..256).into_iter().chain([TO_THREE]) {
+        let mut jobs = Jobs::new(seed, 5, &ProtocolSettings::default());
+        jobs.run(secs(10));
+        let leader = jobs.coordinator();
+        jobs.may_fail(leader);
+        for (at, voter) in jobs.others(leader).into_iter().enumerate() {
+            let (leader, voter) = (jobs.cluster.host(leader), jobs.cluster.host(voter));
+            for (bit, from, to) in [(1, leader, voter), (2, voter, leader)] {
+                if seed >> (2 * at) & bit != 0 {
+                    jobs.cluster.network().cut(from, to);
+                }
+            }
+        }
+        jobs.run(secs(1));
+        if seed == TO_THREE {
+            // The leases of locks cover one lease of the coordinator. The last voter's grant
+            // lasts almost two.
+            assert!(coordinator(&jobs.cluster).is_some_and(|next| next != leader));
+        }
+        jobs.run(secs(4));
+        jobs.assert_no_harm(&format!("seed {seed}"));
     }
 }
 

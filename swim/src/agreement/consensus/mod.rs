@@ -410,16 +410,14 @@ impl Consensus {
         Ok(())
     }
 
-    /// Whether this voter must wait before it promises a candidate, although it has no working
-    /// leader. Its answer to a heartbeat would keep the others from electing one without it.
+    /// Whether this voter must wait before it promises a candidate. Its answer to a heartbeat would
+    /// keep the others from electing a leader, even if it alone still hears the old one.
     fn withholds_promise(&self, candidate: u64, now: Time) -> bool {
         let Some(promised) = self.paxos.as_ref().map(|paxos| paxos.get_promise().pid) else {
             return false;
         };
-        let outlasts_leader = self.leases.granted_to_other(self.facts.me, now)
-            && self.survey.is_outpaced(promised, &self.facts, now);
         promised != candidate
-            && (outlasts_leader
+            && (self.leases.granted_to_other(self.facts.me, now)
                 || self.leases.is_silent(now)
                 || self.leases.is_for_earlier_instance(promised, now))
     }
