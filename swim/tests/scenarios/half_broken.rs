@@ -202,6 +202,11 @@ fn each_kind_of_fault_has_its_outcome() {
 }
 
 #[test]
+fn a_host_that_gets_hardly_any_answer_gives_up_its_jobs() {
+    run(501);
+}
+
+#[test]
 fn four_short_outages_degrade_nobody() {
     for seed in seeds(0..20) {
         let mut site = Site::new(seed, 7, seed as usize % 2);

@@ -72,6 +72,20 @@ fn the_baseline_is_what_a_third_of_the_peers_or_most_of_the_zone_shares() {
     assert_eq!(baseline(&[-40, -1, 0, 0, 0, 0]), Some(1));
 }
 
+#[test]
+fn one_answer_is_a_baseline_once_the_window_is_full() {
+    let mut window = Window::default();
+    window.push(Sample {
+        peer_loss: Some(2),
+        ..sample(0)
+    });
+    for number in 1..SAMPLES {
+        assert_eq!(window.baseline(at(1)), None);
+        window.push(sample(number % 6));
+    }
+    assert_eq!(window.baseline(at(1)), Some(2));
+}
+
 fn measured(loss: u8, baseline: u8) -> Measurement {
     Measurement {
         figures: Figures {

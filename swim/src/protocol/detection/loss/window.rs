@@ -23,7 +23,7 @@ const REMEMBERED: u32 = 6;
 /// It also flaps if it has two that exceed the tolerance within so many windows.
 const REMEMBERED_LONG: u32 = 3;
 
-/// The number of answers that a baseline needs.
+/// The number of answers that a baseline needs before the window is full.
 const ANSWERS: usize = 3;
 
 /// One new connection to a peer.
@@ -204,7 +204,9 @@ impl Window {
         };
         let all = losses(&mut answered.clone());
         let in_zone = losses(&mut answered.filter(|sample| sample.is_same_zone));
-        if all.len() < ANSWERS {
+        // A member that loses almost everything may never get more than one answer in a window.
+        let is_full = self.samples.len() >= SAMPLES as usize;
+        if all.len() < if is_full { 1 } else { ANSWERS } {
             return None;
         }
         let zone = in_zone.get(in_zone.len() / 3).copied();
