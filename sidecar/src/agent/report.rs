@@ -128,7 +128,7 @@ pub(super) fn voting_suspended() {
     tracing::warn!(
         consequence = "all voters changed while this member was away, or its disk was restored, so it \
                        could not verify the agreed state and does not vote",
-        advice = "restart this agent to let it vote again",
+        advice = "it continues once the other voters have a quorum; if they are lost, restart this agent",
         "voting-suspended"
     );
 }

@@ -89,6 +89,17 @@ pub(crate) fn of_agent(report: &StatusReport, unready: Option<&str>) -> Vec<Open
     all
 }
 
+/// The quorum may depend on this member's key, so it cannot continue with a new one.
+pub(crate) fn of_suspended_vote(member: &str) -> OpenProblem {
+    let text = format!(
+        "{member} does not vote, because it could not verify the agreed state: all voters changed \
+         while it was away, or its disk was restored"
+    );
+    let advice = "start the other voters, and it continues by itself. If they are lost, restart \
+                  this agent to let it vote again";
+    plain("voting-suspended", text, advice)
+}
+
 pub(crate) fn unsupported_advice(peer: &UnsupportedPeer) -> &'static str {
     match (peer.is_previous_release, peer.cluster_must_rise) {
         (true, true) => {

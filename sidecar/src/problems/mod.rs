@@ -16,7 +16,7 @@ use muster_client::shapes::{OpenProblem, OpenProblems};
 
 pub(crate) use self::agent::{
     SLOW_DISK_ADVICE, describe_membership, describe_slow_disk, of_agent, of_client_limit,
-    of_unsupported, unsupported_advice,
+    of_suspended_vote, of_unsupported, unsupported_advice,
 };
 pub(crate) use self::members::{TroubledMember, describe_loss, loss_advice, of_members};
 pub(crate) use self::pages::{Pages, ProblemPage, Rank};
@@ -46,7 +46,7 @@ enum Headline {
 
 /// Each type, whether it is critical, and its headline, in the order of the list.
 #[rustfmt::skip]
-const TYPES: [(&str, bool, Headline); 26] = {
+const TYPES: [(&str, bool, Headline); 27] = {
     use Headline::{Count, Instead, Otherwise};
     [
         ("address-unreachable", true, Instead("Other members cannot reach this agent")),
@@ -72,6 +72,7 @@ const TYPES: [(&str, bool, Headline); 26] = {
         ("storage-slow", false, Otherwise("This agent's disk is slow")),
         ("unsupported-release", false, Otherwise("A peer runs an unsupported release")),
         ("client-limit", false, Otherwise("A client is near a connection limit")),
+        ("voting-suspended", false, Otherwise("This agent does not vote")),
         ("fault-tolerance", false, Otherwise("Fault tolerance is reduced")),
         ("app-failing", false, Otherwise("An app is failing")),
         (TRUNCATED, false, Otherwise("Too many problems to list")),

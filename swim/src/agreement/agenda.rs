@@ -48,6 +48,10 @@ pub(crate) enum Timer {
     Restart,
     /// The cluster that this node has begun to join has sent no history.
     Join,
+    /// The running cluster has not confirmed the view that was loaded from disk.
+    StoredView,
+    /// The next members are notified that this voter has lost or regained the quorum.
+    Notices,
 }
 
 impl Timer {
@@ -63,6 +67,8 @@ impl Timer {
             Timer::Quorum => "quorum",
             Timer::Restart => "restart",
             Timer::Join => "join",
+            Timer::StoredView => "stored-view",
+            Timer::Notices => "notices",
         }
     }
 }

@@ -46,8 +46,7 @@ impl PersistentState {
 
     /// The voter id that belongs to this state.
     pub fn id(&self) -> VoterId {
-        let key = self.key.as_ref();
-        key.map_or(VoterId::NEVER, VoterKey::id)
+        self.current_key().map_or(VoterId::NEVER, |key| key.id())
     }
 }
 

@@ -83,7 +83,11 @@ impl Listing {
     }
 }
 
-impl NodeState<'_> {
+impl<'a> NodeState<'a> {
+    pub(crate) fn record(&self, name: &str) -> Option<&'a Record> {
+        Some(&self.members.get(name)?.statement.record)
+    }
+
     /// Whether a member's leave message came directly from that member.
     pub(crate) fn left_directly(&self, name: &Name) -> bool {
         let held = self.members.get(name.as_str());

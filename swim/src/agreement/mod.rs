@@ -37,6 +37,8 @@ pub(crate) use coordinator::LockLimits;
 pub(crate) use coordinator::SETTLED;
 #[cfg(test)]
 pub(crate) use coordinator::encoded_size_bound;
+#[cfg(test)]
+pub(crate) use coordinator::{Presence, Slot};
 pub(crate) use coordinator::{readmission_wait, removals_after};
 pub(crate) use learner::{Attendance, NetworkHealth, Standing};
 pub(crate) use learner::{Encounter, RosterParts, roster_frames, state_with_verdict};

@@ -7,6 +7,7 @@ mod roster;
 mod roster_cache;
 mod sequences;
 mod state;
+mod voter_model;
 mod voters;
 
 use std::sync::Arc;

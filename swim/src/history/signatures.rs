@@ -45,6 +45,18 @@ impl VoterKey {
         id_of(self.0.verifying_key().as_bytes())
     }
 
+    /// With a salt, an unrelated key that only the owner of this one can derive.
+    pub(crate) fn salted(&self, salt: Option<u64>) -> VoterKey {
+        let Some(salt) = salt else {
+            return self.clone();
+        };
+        let seed = hash(
+            "muster salted key",
+            &[self.0.as_bytes(), &salt.to_le_bytes()],
+        );
+        VoterKey::from_seed(&Zeroizing::new(seed))
+    }
+
     pub(crate) fn sign(&self, signed_hash: &SignedHash) -> Signature {
         let signature = self.0.sign(&signed_hash.0);
         Signature {

@@ -251,8 +251,11 @@ impl Node {
             let voters = node.with_replica(|replica, cx| replica.restore(&memory, cx))?;
             node.follow_agreed_timing();
             step!(node.membership.refresh_profile());
-            node.participation.remember_voters(voters, now);
             node.membership.load_records(&memory.stored);
+            let others = node
+                .membership
+                .sample_stored_members(&voters, &mut node.shared.rng);
+            node.participation.remember(voters, others, now);
             step!(node.membership.on_new_view());
             // The stored view may have removed this instance number, but nobody knows of it yet.
             node.shared.outputs.events.clear();

@@ -56,6 +56,12 @@ impl ViewHeader {
             _ => self.lineage,
         }
     }
+
+    /// How long ago the sender last knew that the quorum was held, if it says so.
+    pub(crate) fn age_of_quorum(self) -> Option<std::time::Duration> {
+        let steps = u32::from(self.quorum_age);
+        (self.quorum_age < u8::MAX).then(|| crate::base::limits::QUORUM_AGE_STEP * steps)
+    }
 }
 
 impl Default for ViewHeader {

@@ -62,6 +62,25 @@ fn read(cluster: &mut Cluster, at: Pid, of: &LedgerPick) -> Result<Vec<u8>, Ledg
     Ok(body)
 }
 
+#[test]
+fn a_removed_member_that_answers_is_readmitted_for_the_only_copy() {
+    for is_written_first in [false, true] {
+        let (mut cluster, pids) = agreed(1, 2);
+        if is_written_first {
+            write(&mut cluster, pids[0], new(b"job", 1)).expect("it is stored");
+        }
+        let name = cluster.launched(pids[1]).name.clone();
+        cluster.remove(pids[0], name.as_str(), true);
+        cluster.run_for(secs(1));
+        assert_eq!(cluster.is_unanimous(), is_written_first);
+        let written = write(&mut cluster, pids[0], new(b"job", 1));
+        assert!(
+            matches!(written, Ok(LedgerAnswer::Written { copies: 1, .. })),
+            "{written:?}"
+        );
+    }
+}
+
 fn left(cluster: &mut Cluster, at: Pid) -> Vec<LedgerInfo> {
     let ticket = cluster.list_ledgers(at);
     match answer(cluster, at, ticket) {

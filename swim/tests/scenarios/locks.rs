@@ -183,7 +183,7 @@ fn a_request_without_waiting_reports_the_holder() {
 /// The waiter's last known position and holder may be out of date then.
 #[test]
 fn a_waiter_is_notified_when_the_coordinator_is_unreachable() {
-    let (mut cluster, pids) = agreed(1, 5);
+    let (mut cluster, pids) = agreed(1, 7);
     cluster.run_for(secs(5));
     let first = cluster.lock(pids[1], new(None)).expect("a valid request");
     assert!(until_held(&mut cluster, pids[1], first, 100).is_some());

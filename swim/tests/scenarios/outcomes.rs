@@ -254,7 +254,8 @@ fn a_member_need_not_detect_failures_from_before_it_joined() {
 fn members_that_do_not_agree_in_time_are_a_violation() {
     let half = Whom::Named(vec!["n1".to_owned(), "n2".to_owned()]);
     let step = Step::once(secs(1), half, Fault::Partition);
-    let mut scenario = quiet(5).step(step);
+    // The voters do not need the two, so they wait for their readmission.
+    let mut scenario = quiet(7).step(step);
     scenario.agree_within = Some(secs(1));
     let outcome = outcome(&scenario, 7);
     assert_eq!(outcome.agreed_after, None);

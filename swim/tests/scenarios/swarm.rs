@@ -17,7 +17,9 @@ mod outsiders;
 mod regressions;
 mod reordering;
 mod services;
+mod shapes;
 mod shards;
+mod tolerated_failures;
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -28,7 +30,7 @@ use muster_swim::{Config, Keyring, Lineage, Name, RecoverError, Time, View};
 
 use crate::locks::programs::Programs;
 use crate::support::*;
-use crate::tolerance::has_all_voters;
+use crate::tolerance::{SlotWatch, has_all_voters};
 use actions::{Action, draw_actions};
 use regressions::REGRESSIONS;
 
@@ -69,6 +71,7 @@ pub(crate) struct Swarm {
     crontab: Option<crontab::Crontab>,
     copies: services::Copies,
     masters: Option<masters::Masters>,
+    slots: SlotWatch,
 }
 
 /// One seed in this many checks every node's invariants at every step, instead of periodically.
@@ -122,6 +125,7 @@ impl Swarm {
             keyed_calls: keyed_calls::KeyedCalls::draw(seed).filter(|_| !is_pinned),
             programs: draws::programs(seed),
             copies: services::Copies::default(),
+            slots: SlotWatch::default(),
             churn: shards::Churn::new(seed),
             crontab: crontab::Crontab::draw(seed)
                 .filter(|_| REGRESSIONS.iter().all(|of| of.0 != seed)),
@@ -221,6 +225,7 @@ impl Swarm {
         }
         self.cluster.run_for(until - self.cluster.now());
         self.copies.follow(&mut self.cluster);
+        self.slots.check(&self.cluster);
     }
 
     /// Starts a process, at a new address if its own is in use.
@@ -661,6 +666,7 @@ fn swarm(range: std::ops::Range<u64>) {
         delays::run(seed);
         operations::run(seed);
         operations::conditions::run(seed);
+        tolerated_failures::run(seed);
         crate::half_broken::run(seed);
     }
 }

@@ -1,12 +1,12 @@
 //! The cluster keeps as many working voters as its members allow.
 
 use muster_swim::sim::{Cluster, Keeping, Pid};
-use muster_swim::{EventKind, Name};
+use muster_swim::{EventKind, Lifecycle, Lineage, Name};
 
 use crate::support::*;
 use crate::verdicts::{agreed, coordinator, voters};
 
-fn tolerance(cluster: &Cluster) -> Option<usize> {
+pub(crate) fn tolerance(cluster: &Cluster) -> Option<usize> {
     let pid = coordinator(cluster)?;
     Some(cluster.node(pid).fault_tolerance(cluster.clock(pid)))
 }
@@ -28,7 +28,6 @@ pub(crate) fn has_all_voters(cluster: &Cluster) -> bool {
         launch.keeping != Keeping::Nothing
             && !launch.stranger
             && !cluster.node(*pid).memory_failed()
-            && !cluster.node(*pid).is_unverified()
     };
     let able = cluster.up().into_iter().filter(can_vote).count();
     let most = match cluster.node(leader).config().voters {
@@ -43,6 +42,51 @@ pub(crate) fn has_all_voters(cluster: &Cluster) -> bool {
             .filter(can_vote)
             .count()
             == slots.min(able)
+}
+
+/// Checks that failures alone never take the voters below three.
+#[derive(Default)]
+pub(crate) struct SlotWatch {
+    /// The history and the voters of the last coordinator.
+    last: Option<(Lineage, Vec<Name>)>,
+    /// How many processes had begun to leave by then.
+    leavers: usize,
+}
+
+impl SlotWatch {
+    pub(crate) fn check(&mut self, cluster: &Cluster) {
+        let Some(leader) = coordinator(cluster).filter(|pid| !cluster.launched(*pid).stranger)
+        else {
+            return;
+        };
+        let agreed = cluster.node(leader).agreement(cluster.clock(leader));
+        let has_left = |pid: &Pid| {
+            matches!(
+                cluster.node(*pid).lifecycle(),
+                Lifecycle::Leaving | Lifecycle::Left
+            )
+        };
+        let leavers = cluster.processes().filter(has_left).count();
+        if let Some((lineage, before)) = &self.last
+            && Some(*lineage) == agreed.lineage
+            && before.len() >= 3
+            && agreed.voters.len() < 3
+        {
+            let is_stopping = |name: &Name| {
+                let processes = cluster
+                    .processes()
+                    .filter(|pid| cluster.launched(*pid).name == *name);
+                processes.last().is_some_and(|pid| has_left(&pid))
+            };
+            assert!(
+                leavers > self.leavers || before.iter().any(is_stopping),
+                "failures alone left the voters {:?} of {before:?}",
+                agreed.voters
+            );
+        }
+        self.last = agreed.lineage.map(|lineage| (lineage, agreed.voters));
+        self.leavers = leavers;
+    }
 }
 
 #[test]
@@ -173,7 +217,6 @@ fn jobs_outlast_a_coordinator_that_fails_just_as_a_former_one_votes_again() {
 
 #[test]
 fn a_sole_voter_waits_for_a_silent_successor_only_while_it_still_renews_leases() {
-    use muster_swim::Lifecycle;
     for seed in seeds_for_cases(0..10, 2) {
         // On a slow link, the shorter timeout ends before the successor is suspected.
         let mut settings = muster_swim::ProtocolSettings::default();

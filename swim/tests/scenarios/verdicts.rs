@@ -305,11 +305,8 @@ fn a_voter_that_lost_its_storage_is_replaced() {
         must(
             &mut cluster,
             secs(60),
-            "three vote, and all agree",
-            |cluster| {
-                let some = cluster.up()[0];
-                cluster.is_unanimous() && voters(cluster, some) == 3
-            },
+            "five vote, and all agree",
+            |cluster| cluster.is_unanimous() && crate::tolerance::tolerance(cluster) == Some(2),
         );
     }
 }

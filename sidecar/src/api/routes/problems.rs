@@ -70,6 +70,9 @@ pub(in crate::api) fn open_problems(
         all.extend(problems::of_unsupported(
             &node.unsupported_peers(clock.now()),
         ));
+        if node.is_unverified() {
+            all.push(problems::of_suspended_vote(&report.status.name));
+        }
         let troubled = troubled_members(handle, node, not_alive);
         all.extend(problems::of_members(
             &troubled,

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::{ActiveTerm, Window};
 use crate::agreement::{Output, RoleContext, Timer};
 use crate::base::ProbeFailure;
-use crate::history::{Change, VoterId};
+use crate::history::Change;
 use crate::members::{Instance, Name, Status};
 
 /// How long a new member waits for others to be admitted with it (design: Dissemination).
@@ -33,8 +33,17 @@ impl ActiveTerm<'_> {
     }
 
     pub(crate) fn on_needed(&mut self, name: &Name, cx: &mut RoleContext<'_>) {
-        self.term.arbitration.hasten_readmission(name, cx.now);
+        let wait = cx.config.readmission;
+        self.term.arbitration.hasten_readmission(name, wait, cx.now);
         cx.set_timer(Timer::Govern, cx.now);
+    }
+
+    /// A ledger of this member has no copy, because no other member is in the view.
+    pub(crate) fn on_holder_needed(&mut self, cx: &mut RoleContext<'_>) {
+        if !std::mem::replace(&mut self.term.needs_holder, true) {
+            self.term.review.extend(self.term.absent.iter().cloned());
+            cx.set_timer(Timer::Govern, cx.now);
+        }
     }
 
     pub(super) fn review_members(&mut self, cx: &mut RoleContext<'_>) {
@@ -49,31 +58,6 @@ impl ActiveTerm<'_> {
         for name in names {
             self.review(&name, cx);
         }
-        self.readmit_successors(cx);
-    }
-
-    /// A coordinator that stops waits for a successor, while its own holders need it to restart. So
-    /// if only removed members could take over, their wait for readmission ends.
-    fn readmit_successors(&mut self, cx: &RoleContext<'_>) {
-        if self.term.absent.is_empty()
-            || !self.gives_up_the_lead(cx)
-            || !self.voter_candidates(cx).is_empty()
-        {
-            return;
-        }
-        let names = self.term.absent.iter();
-        let waiting = names.filter(|name| self.term.arbitration.is_candidate(name));
-        let records = waiting.filter_map(|name| cx.members.get(name.as_str()));
-        let admissions: Vec<Change> = records
-            .map(|member| &member.statement)
-            .filter(|held| held.status == Status::Alive && held.record.voter != VoterId::NEVER)
-            .map(|held| Change::Up {
-                name: held.record.name.clone(),
-                instance: held.record.instance,
-                removals: self.removals(&held.record.name),
-            })
-            .collect();
-        admissions.into_iter().for_each(|up| self.queue_urgent(up));
     }
 
     pub(super) fn review(&mut self, name: &Name, cx: &mut RoleContext<'_>) {
@@ -196,6 +180,10 @@ impl ActiveTerm<'_> {
                 .on_candidate(name, instance, removals, cx.now)
             {
                 self.plan_probes(name, cx);
+            }
+            if self.term.needs_holder {
+                let arbitration = &mut self.term.arbitration;
+                arbitration.hasten_readmission(name, Duration::ZERO, cx.now);
             }
             return;
         }

@@ -9,15 +9,15 @@ mod history_check;
 mod link;
 mod next_cut;
 mod reports;
-mod reserved_slots;
 mod roll_call;
 mod silent_voters;
 mod table;
 mod term;
 mod timing;
 mod version;
+mod voter_candidates;
+mod voter_change;
 mod voter_choice;
-mod voter_slots;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -31,7 +31,7 @@ use self::roll_call::RollCall;
 use self::term::all_names;
 use self::timing::TimingReview;
 use self::version::VersionReview;
-use self::voter_slots::VotersChecked;
+use self::voter_change::VotersChecked;
 use crate::agreement::{Learner, LocalVoter, NodeState, Output, RoleContext, Timer};
 use crate::base::config::nominal_lease;
 use crate::base::{Time, limits};
@@ -44,9 +44,11 @@ pub(crate) use epochs::vacancy;
 pub(crate) use link::CoordinatorLink;
 #[cfg(test)]
 pub(crate) use next_cut::encoded_size_bound;
+pub(crate) use voter_change::SETTLED;
 #[cfg(test)]
-pub(crate) use voter_choice::{Candidate, Presence, choose_voters, suitable_voters};
-pub(crate) use voter_slots::SETTLED;
+pub(crate) use voter_choice::{
+    Candidate, Choice, Presence, Slot, Slots, VotersSetting, choose_voters,
+};
 
 #[derive(Debug)]
 pub(crate) struct Coordinator {
@@ -113,9 +115,9 @@ struct Term {
     /// When each voter stopped gracefully during this term.
     stopped: BTreeMap<Name, Time>,
     /// Since when the remaining voters have been too few for a quorum without the leaving ones.
-    few_since: Option<Time>,
-    /// Since when there have been more voters than the cluster's size calls for.
-    surplus_since: Option<Time>,
+    takeover_since: Option<Time>,
+    /// Whether a ledger lacks a copy until a second member is in the view.
+    needs_holder: bool,
     /// The last finding that the voters need no change.
     voters_checked: VotersChecked,
     timing: TimingReview,
@@ -305,8 +307,8 @@ impl Coordinator {
             copies: table::Copies::default(),
             flapping: Flapping::default(),
             stopped: BTreeMap::new(),
-            few_since: None,
-            surplus_since: None,
+            takeover_since: None,
+            needs_holder: false,
             voters_checked: VotersChecked::default(),
             timing: TimingReview::default(),
             version: VersionReview::default(),

@@ -55,7 +55,7 @@ pub(crate) fn encoded_size_bound(change: &Change) -> usize {
 impl ActiveTerm<'_> {
     /// The next cut to propose, if anything needs deciding.
     pub(crate) fn next_cut(&mut self, voter: &LocalVoter, cx: &mut RoleContext<'_>) -> Option<Cut> {
-        let (roster, changes) = (self.learner.roster()?, self.next_changes(cx));
+        let changes = self.next_changes(cx);
         let update = StateUpdate {
             version: self.next_version(cx),
             timing: self.next_timing(&changes, voter, cx),
@@ -69,18 +69,7 @@ impl ActiveTerm<'_> {
         if cut != Cut::default() {
             return Some(cut);
         }
-        let voters = self.next_voters(voter, cx)?;
-        let update = StateUpdate {
-            reserved_slots: self.next_reserved_slots(&voters, cx),
-            version: self.term.version.requested.take(),
-            table: Some(voter.table.revision()).filter(|of| *of != roster.state.table),
-            ..StateUpdate::default()
-        };
-        Some(Cut {
-            leader: self.successor_as_leader(&voters, cx),
-            voters: Some(voters),
-            ..Cut::of(Vec::new(), &update)
-        })
+        self.last_cut(voter, cx)
     }
 
     /// The previous release would keep the field in its roster, which would then differ.

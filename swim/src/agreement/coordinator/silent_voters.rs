@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::ActiveTerm;
 use crate::agreement::{LocalVoter, NodeState, VoterNumber};
 use crate::base::config::nominal_lease;
-use crate::history::Voter;
+use crate::history::{Voter, VoterId};
 
 /// How long grants must be overdue. A voter that has really failed is detected sooner.
 const CONFIRMED_AFTER: Duration = Duration::from_secs(5);
@@ -40,7 +40,7 @@ impl ActiveTerm<'_> {
         cx.members.get(voter.name.as_str()).is_some_and(|held| {
             let (status, record) = (held.statement.status, &held.statement.record);
             status.is_present()
-                && record.voter == voter.id
+                && record.voter != VoterId::NEVER
                 && !self
                     .learner
                     .is_unreachable(voter.name.as_str(), record.instance)

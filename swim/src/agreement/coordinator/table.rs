@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::voter_slots::VotersChecked;
+use super::voter_change::VotersChecked;
 use super::{ActiveTerm, Coordinator};
 use crate::agreement::{Learner, LocalVoter, Output, RoleContext};
 use crate::base::Time;

@@ -63,6 +63,7 @@ impl ActiveTerm<'_> {
                     // might belong to another history need not wait for the next review.
                     self.term.next_review = cx.now;
                 }
+                self.term.needs_holder &= *name == cx.me.name;
                 self.term.newcomers.remove(name);
                 self.term.prospects.forget(name);
                 self.term.stopped.remove(name);

@@ -3,8 +3,8 @@
 use super::Learner;
 use super::quorum::VoteStatus;
 use super::transfer::encode_roster;
-use crate::agreement::{Quorum, RoleContext};
-use crate::history::{Roster, Signature, SignedHash};
+use crate::agreement::RoleContext;
+use crate::history::{Roster, Signature, SignedHash, VoterId};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Adoption {
@@ -12,6 +12,8 @@ pub(crate) enum Adoption {
     Yes,
     /// Yes, although no known voter has signed it.
     Unverified,
+    /// Yes, although it is not ahead: the voters have lost this node's latest views.
+    Correction,
 }
 
 impl Learner {
@@ -39,7 +41,16 @@ impl Learner {
         }
         let configuration = |of: &Roster| of.head.voters.configuration;
         let has_later_voters = Some(configuration(theirs)) > self.roster().map(configuration);
-        if theirs.head.view <= self.view() && !(self.is_rolled_back && has_later_voters) {
+        self.compare_stored_view(theirs);
+        // A later view with an earlier epoch comes from a disk whose last cuts were lost.
+        let is_later = theirs.head.view > self.view()
+            && (self.is_rolled_back || theirs.epoch() >= self.epoch());
+        if !self.is_rolled_back
+            && self.is_contradicted_by(theirs)
+            && self.is_signed(theirs, signature)
+        {
+            Adoption::Correction
+        } else if !(is_later || self.is_rolled_back && has_later_voters) {
             Adoption::No
         } else if self.is_rolled_back || self.is_signed(theirs, signature) {
             Adoption::Yes
@@ -52,7 +63,7 @@ impl Learner {
         }
     }
 
-    /// Whether a later roster of this history is signed by a voter that this node knows.
+    /// Whether a roster of this history is signed by a voter that this node knows.
     fn is_signed(&self, theirs: &Roster, signature: Option<Signature>) -> bool {
         let Some(ours) = self.roster() else {
             return true;
@@ -71,11 +82,14 @@ impl Learner {
         if vote.knows_leader {
             return false;
         }
-        let blind = !vote.is_in_configuration && self.quorum(vote, cx) != Quorum::Held;
+        let blind = !vote.is_in_configuration && !self.has_sign_of_quorum(vote, cx);
         self.check_voter_presence(vote, cx);
         let missed = self.catch_up_state.voters_missing_since;
         self.outdated_view = missed.map(|_| self.view());
-        let gone = missed.is_some_and(|since| cx.now.since(since) > self.quorum_timeout(vote, cx));
-        self.has_looked(vote, cx) && (blind || gone)
+        // The cluster may need this member as a voter, even if it was none when it went away.
+        let votes = vote.votes || cx.me.voter != VoterId::NEVER;
+        let patience = self.quorum_timeout(VoteStatus { votes, ..vote }, cx);
+        let gone = missed.is_some_and(|since| cx.now.since(since) > patience);
+        blind && self.has_looked(vote, cx) || gone
     }
 }

@@ -221,9 +221,12 @@ impl Learner {
     /// Pulls immediately from a voter, which can sign its roster. Does nothing if the unsigned
     /// roster already came from such a pull.
     pub(super) fn ask_voter(&mut self, cx: &mut RoleContext<'_>) {
-        if self.catch_up_state.asks_voter {
-            return;
+        if !self.catch_up_state.asks_voter {
+            self.pull_from_voter(cx);
         }
+    }
+
+    pub(super) fn pull_from_voter(&mut self, cx: &mut RoleContext<'_>) {
         let present = self
             .peer_voters(cx)
             .filter(|voter| self.is_present(voter, cx));
@@ -252,6 +255,7 @@ impl Learner {
     pub(crate) fn on_catch_up_closed(&mut self, stream: StreamId, cx: &mut RoleContext<'_>) {
         if self.catch_up_state.stream == Some(stream) {
             self.catch_up_state.stream = None;
+            self.end_roster_request();
             self.judge_pull(cx.now);
         }
     }

@@ -6,7 +6,9 @@ mod newcomer;
 mod other_clusters;
 mod queries;
 mod quorum;
+mod quorum_notices;
 mod standing;
+mod stored_view;
 mod transfer;
 mod version;
 mod views;
@@ -49,6 +51,10 @@ pub(crate) struct Learner {
     /// Set while this node waits for the first sign of the quorum of a history that it has loaded
     /// or adopted: when it reports the quorum as lost.
     quorum_due: Option<Time>,
+    doubt: Option<quorum_notices::Doubt>,
+    notices: quorum_notices::Notices,
+    /// Set until the running cluster has confirmed the view that was loaded from disk.
+    stored_view: Option<stored_view::StoredView>,
     /// This node's view when it last refused a later roster while its own voters were missing.
     outdated_view: Option<View>,
     /// Whether `Output::QuorumLost` was emitted and still applies.
@@ -159,6 +165,7 @@ impl Learner {
         self.begin_history(roster);
         self.expect_quorum(vote, cx);
         self.is_newcomer = is_newcomer;
+        self.stored_view = Some(Default::default());
     }
 
     /// Signs a statement about the current history .

@@ -23,11 +23,14 @@ impl Learner {
     /// How long the quorum counts as held after the last sign of it. A voter sees one at each lease
     /// renewal. Other members learn of it through pings, which takes longer than a period.
     pub(super) fn quorum_timeout(&self, vote: VoteStatus, cx: &NodeState<'_>) -> Duration {
-        let lease = LockTiming::of(cx.config).longest_of_coordinator();
         if vote.votes {
-            return lease * 3 / 2;
+            return Learner::timeout_of_voter(cx);
         }
-        2 * lease + cx.config.period * 3 / 2
+        2 * LockTiming::of(cx.config).longest_of_coordinator() + cx.config.period * 3 / 2
+    }
+
+    pub(super) fn timeout_of_voter(cx: &NodeState<'_>) -> Duration {
+        LockTiming::of(cx.config).longest_of_coordinator() * 3 / 2
     }
 
     /// The same for reporting. A voter that has probably been replaced gets no lease requests.
@@ -48,10 +51,17 @@ impl Learner {
         if self.history.is_none() {
             return Quorum::Forming;
         }
-        match self.quorum_age(vote, cx) {
-            Some(age) if age <= self.reporting_timeout(vote, cx) => Quorum::Held,
-            Some(_) | None => Quorum::Lost,
+        let is_doubted = !vote.leads && self.doubt.is_some_and(|doubt| doubt.lost_at <= cx.now);
+        if self.has_sign_of_quorum(vote, cx) && !is_doubted {
+            Quorum::Held
+        } else {
+            Quorum::Lost
         }
+    }
+
+    pub(super) fn has_sign_of_quorum(&self, vote: VoteStatus, cx: &NodeState<'_>) -> bool {
+        let age = self.quorum_age(vote, cx);
+        age.is_some_and(|age| age <= self.reporting_timeout(vote, cx))
     }
 
     /// The quorum as it is reported to users. Every start and formation passes through a moment
@@ -77,6 +87,10 @@ impl Learner {
         let lapses = self.quorum_heard.map(|(at, age)| {
             at + self.reporting_timeout(vote, cx).saturating_sub(age) + Duration::from_nanos(1)
         });
+        let lapses = lapses
+            .into_iter()
+            .chain(self.doubt.map(|doubt| doubt.lost_at))
+            .min();
         if let Some(at) = self.quorum_due.or(lapses).filter(|_| !self.announced_lost) {
             cx.set_timer(Timer::Quorum, at.max(cx.now));
         }
@@ -85,6 +99,11 @@ impl Learner {
     /// The node ran late, and could not have heard of the quorum meanwhile.
     pub(crate) fn postpone_quorum(&mut self, late: Duration) {
         self.quorum_due = self.quorum_due.map(|due| due + late);
+        if let Some(doubt) = &mut self.doubt
+            && !self.announced_lost
+        {
+            doubt.lost_at += late;
+        }
     }
 
     /// Records that the quorum was held `age` ago.
@@ -99,6 +118,7 @@ impl Learner {
             return;
         }
         self.quorum_heard = Some((cx.now, age));
+        self.review_doubt(age, vote, cx);
         if self.quorum(vote, cx) != Quorum::Held {
             return;
         }
@@ -107,6 +127,7 @@ impl Learner {
             let before = self.states_of_unreachable(cx);
             self.announced_lost = false;
             cx.emit(Output::QuorumRegained(before));
+            self.begin_notices(vote, cx);
         }
         self.set_quorum_timer(vote, cx);
     }
@@ -123,6 +144,7 @@ impl Learner {
             let before = self.states_of_unreachable(cx);
             self.announced_lost = true;
             cx.emit(Output::QuorumLost(before));
+            self.begin_notices(vote, cx);
         }
     }
 

@@ -66,7 +66,7 @@ impl Learner {
         omits_last: bool,
         key: Option<&VoterKey>,
     ) -> Option<Vec<Wiped>> {
-        let history = self.history.as_ref().filter(|_| !self.is_rolled_back)?;
+        let history = self.history.as_ref().filter(|_| !self.withholds_views())?;
         Some(match history.catch_up(lineage, view) {
             CatchUp::Nothing | CatchUp::Cuts(_) if lineage != Some(history.lineage()) => Vec::new(),
             CatchUp::Nothing => vec![cuts_frame(history.lineage(), view.next(), Vec::new())],
@@ -98,7 +98,7 @@ impl Learner {
         cx: &mut RoleContext<'_>,
     ) {
         let is_behind = theirs.lineage == self.lineage_hash() && theirs.view < self.view();
-        let history = self.history.as_ref().filter(|_| !self.is_rolled_back);
+        let history = self.history.as_ref().filter(|_| !self.withholds_views());
         let Some(history) = history.filter(|_| is_behind && cx.may_ask(RateKey::Views(to.1.ip())))
         else {
             return;

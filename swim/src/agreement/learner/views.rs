@@ -88,8 +88,9 @@ impl Learner {
         if before.as_ref().map(|old| old.head.lineage.family) != Some(roster.head.lineage.family) {
             self.is_newcomer = cx.config.expect > 1;
         }
+        self.stored_view = None;
         if new_lineage {
-            self.quorum_heard = None;
+            (self.quorum_heard, self.doubt) = (None, None);
             self.since = cx.now;
             self.others = Default::default();
             self.catch_up_state.forget_advertised();

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::Replica;
 use crate::agreement::{Encounter, Output, RoleContext, SaveTicket, Ticket, Timer};
-use crate::base::{ProbeFailure, StreamId, limits};
+use crate::base::{ProbeFailure, StreamId};
 use crate::history::{Cut, Finding, Lineage, MessageId, Roster, Signature, Signed, View, VoterId};
 use crate::members::{Instance, Name, NameHash};
 use crate::wire::{CoordinatorMessage, CoordinatorRequest, LineageHash, ViewHeader};
@@ -34,6 +34,8 @@ pub(crate) enum Input {
     ProcessGone(Name, Instance),
     /// A member's entry has changed, and the coordinator should review it.
     MemberChanged(Name),
+    /// A voter's leave message has arrived.
+    VoterLeft,
     /// A member has refuted a suspicion.
     Refuted(Name),
     /// This member continues as a new instance.
@@ -79,6 +81,8 @@ pub(crate) enum Input {
     NewEpoch,
     /// As the coordinator, this member has a lock that this other one holds, or must take over.
     Needed(Name),
+    /// A ledger of this member has no copy, because no other member is in the view.
+    HolderNeeded,
     /// As the coordinator, this member has answered a request for the lease of a lock or shard.
     LeaseRequested {
         round_trip: std::time::Duration,
@@ -123,10 +127,12 @@ impl Replica {
                 learner.check_voter_presence(voter.status(cx), cx);
                 voter.save_history(learner, cx);
             }
+            Input::VoterLeft => learner.check_stopped_voters(voter.status(cx), cx),
             Input::CatchUp(from) => drop(learner.catch_up(from, Duration::ZERO, cx)),
             Input::Expect(lineage_hash) => learner.expect(lineage_hash, cx),
             Input::Met(encounter) => learner.on_encounter(encounter, cx),
             Input::Sighted(addr, view_header, configuration) => {
+                learner.check_stored_view(view_header, cx);
                 self.check_restart(view_header, configuration, addr, cx)
             }
             Input::LaterVersion(version) => learner.set_later_version(version),
@@ -145,6 +151,7 @@ impl Replica {
             Input::MemberChanged(name) => self.in_term(|term| term.schedule_review(&name, cx)),
             Input::HostGone(name) => self.in_term(|term| term.on_host_gone(name, cx)),
             Input::Needed(name) => self.in_term(|term| term.on_needed(&name, cx)),
+            Input::HolderNeeded => self.in_term(|term| term.on_holder_needed(cx)),
             Input::Refuted(name) => self.in_term(|term| term.note_refutation(&name, cx)),
             Input::LookForFounders => cx.set_timer(Timer::Found, cx.now),
             Input::FollowView => self.follow(cx),
@@ -175,6 +182,8 @@ impl Replica {
             Timer::Voting => voter.on_voting_timeout(learner, cx),
             Timer::Disk => self.change_vote(|voter, learner| voter.on_disk_timeout(learner, cx)),
             Timer::Restart => self.on_restart_timeout(cx),
+            Timer::StoredView => learner.on_stored_view_timeout(voter.status(cx), cx),
+            Timer::Notices => learner.send_notices(cx),
             Timer::Join => learner.stop_expecting(),
             Timer::Govern => cx.schedule_work(),
             Timer::Found => {
@@ -232,9 +241,10 @@ impl Replica {
             return learner.fetch_history(at, cx);
         }
         learner.end_conflict_at(at);
-        if theirs.quorum_age < u8::MAX {
-            let age = limits::QUORUM_AGE_STEP * u32::from(theirs.quorum_age);
-            learner.on_quorum_heard(age, voter.status(cx), cx);
+        learner.check_stored_view(theirs, cx);
+        if let Some(age) = theirs.age_of_quorum() {
+            learner.on_quorum_age(from, age, voter.status(cx), cx);
+            voter.renew_key(learner, cx);
         }
         if theirs.view.0 > learner.max_plausible_view() {
             cx.stats.dropped.absurd += 1;

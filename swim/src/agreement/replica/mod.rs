@@ -101,6 +101,7 @@ impl Replica {
             match performed {
                 Performed::Commit(view, cut) => self.on_committed(view, cut, cx),
                 Performed::Table(change, arrived) => self.on_table_committed(change, arrived, cx),
+                Performed::Discarded => self.learner.on_log_discarded(cx),
                 Performed::Other => {}
             }
             return true;
@@ -189,6 +190,7 @@ impl Replica {
             self.voter.save_admission(&self.learner, cx);
         }
         let voted = self.votes();
+        self.voter.renew_key(&self.learner, cx);
         self.change_vote(|voter, learner| voter.reconfigure(learner, cx));
         self.voter.follow_timing(&self.learner, cx);
         self.voter.save_history(&self.learner, cx);

@@ -44,6 +44,7 @@ impl Replica {
             Adoption::Unverified => self.change_vote(|voter, _| voter.stop_voting(&theirs, cx)),
             Adoption::Yes if self.is_rolled_back() => self.end_rollback(&theirs, cx),
             Adoption::Yes => {}
+            Adoption::Correction => self.learner.set_rolled_back(),
         }
         let met_at = self.met_at(theirs.head.lineage);
         self.adopt(theirs, cx);

@@ -133,8 +133,7 @@ impl Replica {
 
     /// The history, view and quorum age that this node advertises in message headers.
     pub(crate) fn view_header(&self, cx: &NodeState<'_>) -> ViewHeader {
-        if self.is_rolled_back() {
-            // Nobody may fetch what it has decided since its restart.
+        if self.withholds_views() {
             return ViewHeader {
                 lineage: self.claimed_lineage(),
                 ..ViewHeader::default()

@@ -79,6 +79,8 @@ pub(crate) enum Performed {
     Commit(View, Cut),
     /// The same for a change of the agreed table, with the time at which it reached this voter.
     Table(TableChange, Time),
+    /// The log had entries that the other voters have lost.
+    Discarded,
     Other,
 }
 
@@ -131,7 +133,9 @@ impl LocalVoter {
             return Participation::Unchanged;
         };
         let (voters, base) = (roster.head.voters.clone(), roster.head.base);
-        let is_new = |voting: &Voting| voting.configuration != voters.configuration;
+        // Restored disks can use a number twice.
+        let is_new =
+            |voting: &Voting| (voting.configuration, voting.base) != (voters.configuration, base);
         if !self.voting.as_ref().is_none_or(is_new) {
             return Participation::Unchanged;
         }
@@ -261,7 +265,10 @@ impl LocalVoter {
             ConsensusOutput::Send(message) => {
                 self.send_message(message, configuration, learner, cx)
             }
-            ConsensusOutput::Discarded => (voting.taken, voting.bytes, voting.cuts) = (0, 0, 0),
+            ConsensusOutput::Discarded => {
+                (voting.taken, voting.bytes, voting.cuts) = (0, 0, 0);
+                return Some(Performed::Discarded);
+            }
             ConsensusOutput::Committed(entry, arrived) => {
                 voting.taken += 1;
                 voting.bytes += postcard::to_allocvec(&entry).map_or(0, |bytes| bytes.len());

@@ -6,13 +6,14 @@ mod messages;
 mod records;
 mod storage;
 mod storage_failure;
+mod suspension;
 mod table;
 
 use self::configuration::Voting;
 use self::handover::Handover;
 use self::messages::Outbox;
 use self::storage::Saves;
-use crate::agreement::{NodeState, Output, PersistentState, RoleContext, Timer, VoteStatus};
+use crate::agreement::{NodeState, PersistentState, VoteStatus};
 use crate::history::{Lineage, Roster, View, VoterId, VoterKey};
 use crate::wire::encryption::Windows;
 
@@ -29,6 +30,9 @@ pub(crate) struct LocalVoter {
     id: VoterId,
     /// The key that signs cuts, rosters and consensus messages.
     key: Option<VoterKey>,
+    /// The key that came with the storage, and the salt if `key` is derived from it.
+    first_key: Option<VoterKey>,
+    salt: Option<u64>,
     /// This node's part in the current voter configuration, if it is a voter.
     voting: Option<Voting>,
     saves: Saves,
@@ -56,7 +60,9 @@ impl LocalVoter {
     pub(crate) fn new(memory: &PersistentState) -> LocalVoter {
         LocalVoter {
             id: memory.id(),
-            key: memory.key.clone(),
+            key: memory.current_key(),
+            first_key: memory.key.clone(),
+            salt: memory.salt(),
             voting: None,
             saves: Saves::new(memory),
             table: AgreedTable::default(),
@@ -113,10 +119,6 @@ impl LocalVoter {
         self.saves.failed
     }
 
-    pub(crate) fn is_unverified(&self) -> bool {
-        self.is_unverified
-    }
-
     /// This node's voter id, while it is able to vote.
     #[cfg(feature = "sim")]
     pub(crate) fn memory(&self) -> Option<VoterId> {
@@ -126,29 +128,6 @@ impl LocalVoter {
 
     pub(crate) fn halt(&mut self) {
         self.voting = None;
-    }
-
-    /// Stops voting until restart, before this node adopts a roster that it could not verify. The
-    /// roster may be forged and other members trust this node's key, so a node that votes now or
-    /// would vote in that roster must not sign anything that builds on it.
-    pub(crate) fn stop_voting(
-        &mut self,
-        theirs: &Roster,
-        cx: &mut RoleContext<'_>,
-    ) -> Participation {
-        let voters = &theirs.head.voters.voters;
-        // A voter whose disk has failed may resume with its key.
-        let own = self.key.as_ref().map(VoterKey::id);
-        let named = voters.iter().any(|voter| Some(voter.id) == own);
-        if self.voting.is_none() && !named {
-            return Participation::Unchanged;
-        }
-        (self.id, self.is_unverified) = (VoterId::NEVER, true);
-
-        self.voting = None;
-        cx.cancel_timer(Timer::Voting);
-        cx.emit(Output::VoterId(VoterId::NEVER));
-        Participation::Ceased
     }
 
     /// Discards the consensus state of a history that this node leaves at this view.
@@ -168,9 +147,7 @@ impl LocalVoter {
         let Some((_, view)) = known else {
             return true;
         };
-        let voters = &theirs.head.voters.voters;
-        let own = self.key.as_ref().map(VoterKey::id);
-        let votes = voters.iter().any(|voter| Some(voter.id) == own);
-        !votes || voters.len() == 1 && theirs.head.view >= view
+        !self.has_slot_in(theirs)
+            || theirs.head.voters.voters.len() == 1 && theirs.head.view >= view
     }
 }

@@ -15,7 +15,7 @@ use crate::agreement::{
     SaveTicket, StoredError, Timer, Write,
 };
 use crate::base::{Time, limits};
-use crate::history::{Format, Lineage, Roster, Version, Voter, VoterId};
+use crate::history::{Format, Lineage, Roster, Version, Voter, VoterId, VoterKey};
 use crate::members::{Instance, Name};
 use crate::wire::is_reachable;
 
@@ -239,9 +239,11 @@ impl LocalVoter {
             .roster()
             .map(|roster| (ROSTER, encode_roster(roster)));
         let newcomer = learner.is_newcomer().then(|| (NEWCOMER, Vec::new()));
+        let salt = self.salt.map(|salt| (SALT, salt.to_le_bytes().to_vec()));
         roster
             .into_iter()
             .chain(newcomer)
+            .chain(salt)
             .map(|(key, value)| Write {
                 key: key.to_vec(),
                 value: Some(value),
@@ -486,6 +488,21 @@ impl LocalVoter {
         participation
     }
 }
+
+impl PersistentState {
+    pub(crate) fn current_key(&self) -> Option<VoterKey> {
+        self.key.as_ref().map(|key| key.salted(self.salt()))
+    }
+
+    pub(super) fn salt(&self) -> Option<u64> {
+        let (_, value) = self.stored.iter().find(|(key, _)| key == SALT)?;
+        Some(u64::from_le_bytes(value.as_slice().try_into().ok()?))
+    }
+}
+
+/// The key of the salt of a renewed voter key. Earlier releases ignore it, and so count as a voter
+/// that has lost its storage.
+const SALT: &[u8] = b"salt";
 
 fn separation_write(learner: &Learner) -> Option<Write> {
     Some(Write {

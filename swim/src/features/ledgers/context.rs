@@ -5,6 +5,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::search::NEAREST;
 use super::{Holder, LedgerId};
+use crate::agreement::Attendance;
 use crate::features::feature::FeatureContext;
 use crate::history::RosterEntry;
 use crate::members::{Instance, Name};
@@ -57,6 +58,15 @@ impl FeatureContext<'_> {
             .roster()
             .map_or(0, |roster| roster.entries().len());
         entries - usize::from(self.instance_of(&self.me.name).is_some())
+    }
+
+    /// Whether a removed member answers again, and waits for its readmission.
+    pub(super) fn is_any_member_returning(&self) -> bool {
+        let mut standings = self
+            .members
+            .iter()
+            .map(|it| self.agreed.standing_of(&it.statement));
+        standings.any(|standing| standing.attendance == Attendance::Returning)
     }
 
     /// All other members, nearest to `of` first. This includes a newer instance of `of` itself.

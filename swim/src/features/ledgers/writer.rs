@@ -5,6 +5,7 @@
 //! removes that member. So any copy that is found later includes the last acknowledged write.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use super::message::{Entry, Keep, Part, Refusal, Request, Response};
 use super::{
@@ -19,6 +20,9 @@ use crate::members::{Attachment, Instance, Name};
 
 /// How many members other than the holders record that a ledger exists.
 const WITNESSES: usize = 6;
+
+/// How long a write that would have no copy waits for a removed member that answers again.
+const READMISSION_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A ledger of this member.
 #[derive(Debug, Default)]
@@ -283,6 +287,9 @@ impl Ledgers {
             |name: &Name, state: &HolderState| cx.instance_of(name) == Some(state.instance);
         own.holders.retain(|name, state| is_in_view(name, state));
         self.find_holders(id, &mut own, cx);
+        if cx.others_count() == 0 {
+            cx.emit(crate::agreement::Input::HolderNeeded);
+        }
         for state in own.holders.values() {
             if state.stored < own.version && !state.is_in_flight && state.retry_at > cx.now {
                 self.wake_at(state.retry_at);
@@ -363,6 +370,10 @@ impl Ledgers {
             return;
         }
         let others = cx.others_count();
+        let is_new = |write: &Write| cx.now.since(write.since) < READMISSION_TIMEOUT;
+        if others == 0 && own.waiting.iter().all(is_new) && cx.is_any_member_returning() {
+            return self.wake_at(cx.now + RETRY_DELAY);
+        }
         let held = own.holders.values().map(|state| state.stored).min();
         let held = held.unwrap_or(own.version);
         let count = own.holders.len();

@@ -180,7 +180,8 @@ impl Node {
     }
 
     /// Whether this node stopped voting because it had to accept agreed state that none of the
-    /// voters known to it had signed. It votes again after a restart.
+    /// voters known to it had signed. It continues as a new voter once the others have a quorum
+    /// without it, and otherwise votes again after a restart.
     pub fn is_unverified(&self) -> bool {
         self.replica.voter().is_unverified()
     }

@@ -240,7 +240,7 @@ fn a_gracefully_closed_link_triggers_no_probe() {
         node.read(stream, &Frame::Unlink);
         assert!(node.frames(stream).1);
     }
-    assert_eq!(pings(&node.messages_to(a.addr)), []);
+    assert!(pings(&node.messages_to(a.addr)).is_empty());
     assert_eq!(node.node.stats().links_broken, 0);
 }
 
@@ -284,7 +284,7 @@ fn links_are_accepted_only_for_this_cluster_and_instance() {
     let refused = Frame::Refuse(Refusal::Instance);
     assert_eq!(node.frames(third), (vec![refused], true));
     assert_eq!(states(&node).len(), 2);
-    assert_eq!(pings(&node.messages_to(a.addr)), [], "nothing broke");
+    assert!(pings(&node.messages_to(a.addr)).is_empty(), "nothing broke");
 }
 
 #[test]

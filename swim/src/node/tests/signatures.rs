@@ -12,6 +12,7 @@ use super::views::{VIEW, founder, view_header, voting};
 use super::{claim, name, secs};
 use crate::Quorum;
 use crate::agreement::encode_roster;
+use crate::agreement::{Presence, Slot};
 use crate::base::limits;
 use crate::history::{
     Change, Cut, Lineage, MessageId, Roster, RosterHead, Signature, SignedHash, View, VoterId,
@@ -507,8 +508,8 @@ fn a_voter_keeps_its_id_for_the_instance_that_was_appointed() {
         let candidates = node.with_replica(|replica, cx| replica.voter_candidates(cx));
         let found = candidates
             .into_iter()
-            .find(|one| one.voter.name == name(a.name));
-        found.map(|one| (one.voter.id, one.votes))
+            .find(|one| one.voter.name == name(a.name) && one.presence <= Presence::Unsteady);
+        found.map(|one| (one.voter.id, one.slot == Slot::Held))
     };
     let (own, other) = (key_of("a").id(), key_of("liar").id());
     assert_eq!(named(since.next(), 1011, 1, other), Some((own, true)));

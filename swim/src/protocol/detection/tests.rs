@@ -138,7 +138,7 @@ fn a_round_ends_early_when_every_relay_nacked_and_the_stream_failed() {
         let mut probes = widened();
         if ended {
             let round = probes.get(1).expect("it runs").clone();
-            assert_eq!(probes.ended(&round.target, round.instance), []);
+            assert!(probes.ended(&round.target, round.instance).is_empty());
         }
         assert!(matches!(probes.streamed(1, over), Answer::Noted));
         assert!(matches!(probes.nacked(1, "r1"), Answer::Noted));

@@ -163,6 +163,9 @@ impl Membership {
             cx.emit(ToReplica::Refuted(name.clone()));
         }
         notify_coordinator(&name, cx);
+        if status == Status::Left && cx.agreed.voter_names().any(|voter| *voter == name) {
+            cx.emit(ToReplica::VoterLeft);
+        }
         let (addr, is_new) = (
             held.record.addr,
             before

@@ -2,15 +2,21 @@
 //! Restarts).
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use super::{Context, Membership, spread};
 use crate::agreement::StoredRecord;
+use crate::base::Rng;
 use crate::history::Verdict;
 use crate::members::ring::RingSet;
 use crate::members::{Instance, Merge, Name, Statement, Status};
 use crate::runtime::Priority;
+use crate::wire::is_reachable;
+
+/// How many stored members a restarted voter contacts. One that answers is enough.
+const SAMPLE: usize = 3;
 
 /// The stored records of the members that this process has not heard of.
 pub(super) type Unmet = BTreeMap<Name, StoredRecord>;
@@ -20,6 +26,24 @@ impl Membership {
         self.unmet = StoredRecord::all_in(stored)
             .map(|of| (of.record.name.clone(), of))
             .collect();
+    }
+
+    /// The addresses of a few stored members that were running. If all voters restart, only those
+    /// know the present records, and they do not notice that the voters are back.
+    pub(crate) fn sample_stored_members(
+        &self,
+        except: &[SocketAddr],
+        rng: &mut Rng,
+    ) -> Vec<SocketAddr> {
+        let running = self
+            .unmet
+            .values()
+            .filter(|stored| stored.lost_at.is_none());
+        let mut addresses: Vec<SocketAddr> = running.map(|stored| stored.record.addr).collect();
+        addresses.retain(|addr| is_reachable(*addr) && !except.contains(addr));
+        (0..SAMPLE.min(addresses.len()))
+            .map(|_| addresses.swap_remove(rng.below(addresses.len())))
+            .collect()
     }
 
     /// Adds a member that has just been declared dead, without an event. A verdict before this

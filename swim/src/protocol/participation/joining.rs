@@ -19,6 +19,9 @@ const SEED_STREAMS: usize = 2;
 const SEED_STAGGER: Duration = Duration::from_millis(250);
 const SEED_BATCH: usize = 16;
 
+/// The head start of the remembered voters over other remembered members.
+const VOTERS_FIRST: Duration = Duration::from_millis(50);
+
 /// One stream to a seed.
 #[derive(Debug)]
 pub(super) struct Attempt {
@@ -64,10 +67,15 @@ impl Participation {
         Ok(())
     }
 
-    /// Treats the stored addresses of other members as seeds, so that restarted voters find each
-    /// other even if no seed answers.
-    pub(crate) fn remember_voters(&mut self, addresses: Vec<SocketAddr>, now: Time) {
-        for addr in addresses.into_iter().take(limits::VOTERS) {
+    /// Treats stored addresses as seeds, so that restarted members find the voters even if no seed
+    /// answers. The `others` are tried only if the voters have not brought their records by then.
+    pub(crate) fn remember(&mut self, voters: Vec<SocketAddr>, others: Vec<SocketAddr>, now: Time) {
+        let voters = voters
+            .into_iter()
+            .take(limits::VOTERS)
+            .map(|addr| (addr, now));
+        let others = others.into_iter().map(|addr| (addr, now + VOTERS_FIRST));
+        for (addr, at) in others.chain(voters) {
             self.seeds.known.insert(
                 addr.to_string(),
                 Seed {
@@ -75,7 +83,7 @@ impl Participation {
                     ..Seed::default()
                 },
             );
-            self.set_timer(Timer::Seed(addr.to_string()), now);
+            self.set_timer(Timer::Seed(addr.to_string()), at);
         }
     }
 
@@ -378,8 +386,8 @@ impl Participation {
             Outcome::Failed(SeedError::Unanswered | SeedError::Refused)
                 if known.joined && known.listing.addresses.len() > 1 => {}
             Outcome::Failed(error) => {
-                // If all agents restart, the voters do not look for the other members, whose leases
-                // run out meanwhile.
+                // If all agents restart, the voters may look for the other members too early, whose
+                // leases run out meanwhile.
                 let is_urgent = error == SeedError::Refused
                     && cx.agreed.quorum(&cx.around()) != Quorum::Held
                     && cx.agreed.roster().is_some()

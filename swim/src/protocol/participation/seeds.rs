@@ -112,7 +112,7 @@ pub(super) struct Seed {
     pub(super) joined: bool,
     /// Whether it resolves to this node alone.
     pub(super) own: bool,
-    /// Whether nobody named it, and it is the stored address of a voter.
+    /// Whether nobody named it, and it is the stored address of a member.
     pub(super) remembered: bool,
     /// The one host behind it, which is the same for all that have this seed. `None` before it is
     /// resolved, and if there are several.

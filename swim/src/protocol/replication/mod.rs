@@ -106,7 +106,12 @@ impl Replication {
             StreamEvent::Ready => {
                 // A node that was rolled back may have views that the others do not have.
                 let lineage = cx.agreed.lineage().filter(|_| !cx.agreed.is_rolled_back());
-                let view = cx.agreed.view();
+                // No member has the cuts since the first view, once the voters have restarted.
+                let view = if cx.agreed.wants_roster() {
+                    View(0)
+                } else {
+                    cx.agreed.view()
+                };
                 let frame = Frame::Catch {
                     cluster: cx.cluster.clone(),
                     lineage,

@@ -377,8 +377,8 @@ impl Arbitration {
         news
     }
 
-    pub(crate) fn hasten_readmission(&mut self, name: &Name, now: Time) {
-        self.candidates.hasten(name);
+    pub(crate) fn hasten_readmission(&mut self, name: &Name, longest: Duration, now: Time) {
+        self.candidates.hasten(name, longest, now);
         self.finish(now);
     }
 

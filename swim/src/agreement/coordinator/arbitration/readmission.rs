@@ -22,6 +22,9 @@ const CHECK_INTERVAL_MAX: Duration = Duration::from_secs(5);
 /// A report about a candidate triggers a check, but no more often than this.
 const CHECK_INTERVAL_MIN: Duration = Duration::from_secs(1);
 
+/// The pause after a failed check of a candidate that need not wait.
+const RETRY_INTERVAL: Duration = Duration::from_millis(250);
+
 /// A candidate that is silent and unreachable for this long is forgotten until it responds again.
 const FORGET_AFTER: Duration = Duration::from_secs(30);
 
@@ -44,8 +47,8 @@ struct Check {
 struct Candidate {
     instance: Instance,
     wait: Duration,
-    /// Whether it still holds a lock, or a free lock has no other candidate.
-    is_needed: bool,
+    /// The limit of its wait, which is lower if a lock, a ledger or the voters need it.
+    longest_wait: Duration,
     /// Since when it has been continuously reachable.
     since: Time,
     /// When it last asked to be admitted.
@@ -112,11 +115,7 @@ impl Candidates {
             && candidate.instance >= instance
         {
             if candidate.instance == instance {
-                candidate.wait = if candidate.is_needed {
-                    self.readmission
-                } else {
-                    wait
-                };
+                candidate.wait = wait.min(candidate.longest_wait);
                 candidate.heard = now;
             }
             return false;
@@ -127,7 +126,7 @@ impl Candidates {
         let candidate = Candidate {
             instance,
             wait,
-            is_needed: false,
+            longest_wait: Duration::MAX,
             since: now,
             heard: now,
             reached: now,
@@ -208,11 +207,15 @@ impl Candidates {
         }
     }
 
-    /// Reduces a candidate's wait to that after a first removal.
-    pub(super) fn hasten(&mut self, name: &Name) {
-        if let Some(candidate) = self.candidates.get_mut(name).filter(|of| !of.is_needed) {
-            (candidate.is_needed, candidate.wait) = (true, self.readmission);
-            candidate.next = candidate.next.min(candidate.since + candidate.wait);
+    /// Shortens a candidate's wait. It must still pass one check.
+    pub(super) fn hasten(&mut self, name: &Name, longest: Duration, now: Time) {
+        if let Some(candidate) = self.candidates.get_mut(name)
+            && longest < candidate.longest_wait
+        {
+            (candidate.longest_wait, candidate.wait) = (longest, candidate.wait.min(longest));
+            candidate.next = candidate
+                .next
+                .min(now.max(candidate.since + candidate.wait));
         }
     }
 
@@ -290,7 +293,11 @@ impl Candidates {
                 return Some(Order::Readmit { name, instance });
             }
         }
-        let soon = (now + candidate.interval()).min(candidate.since + candidate.wait);
+        let soon = if candidate.wait.is_zero() {
+            now + RETRY_INTERVAL
+        } else {
+            (now + candidate.interval()).min(candidate.since + candidate.wait)
+        };
         // If this check started just before the wait ended, the next one follows immediately.
         candidate.next = soon.max(now + Duration::from_millis(1));
         None

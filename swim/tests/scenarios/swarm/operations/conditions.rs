@@ -9,6 +9,7 @@ use muster_swim::{ProtocolSettings, Time};
 use super::Run;
 use super::harms::Harm;
 use crate::support::*;
+use crate::swarm::shapes::Shape;
 
 const STALL: Duration = ms(150);
 
@@ -96,7 +97,11 @@ impl Run {
         let all = self.running();
         let count = dice.number(2..2 * all.len()).min(all.len());
         let spread = *dice.pick(&[ms(1), ms(30), ms(300), ms(900)]);
-        let hosts = dice.sample(&all, count).into_iter();
+        let mut hosts = dice.sample(&all, count);
+        if self.shape.is_some() && dice.chance(0.5) {
+            hosts = self.able();
+        }
+        let (count, hosts) = (hosts.len(), hosts.into_iter());
         let mut due: Vec<_> = hosts
             .map(|at| (at, dice.duration(&(ms(0)..spread)), dice.number(0..30)))
             .collect();
@@ -151,9 +156,22 @@ impl Run {
 
 /// One event in a cluster with default settings.
 pub(in crate::swarm) fn run(seed: u64) {
+    // Without a disk, a restart is a failure, and so allows harm.
+    let shape = Shape {
+        diskless: None,
+        ..Shape::draw(seed)
+    };
+    run_in(seed, Some(shape).filter(|shape| shape.workers > 0));
+}
+
+/// Without a shape, all hosts may vote, and run jobs.
+fn run_in(seed: u64, shape: Option<Shape>) {
     let (mut run, dice) = (Run::new(seed), &mut Dice::of_topic(seed, "conditions"));
     (run.fleet.settings, run.fleet.deviating) = (ProtocolSettings::default(), 0.0);
-    for _ in 0..*dice.pick(&[3, 3, 4, 5, 5, 6, 7]) {
+    let hosts = *dice.pick(&[3, 3, 4, 5, 5, 6, 7]);
+    run.shape = shape;
+    run.log(format_args!("{:?}", run.shape));
+    for _ in 0..run.shape.as_ref().map_or(hosts, Shape::hosts) {
         run.add_host_that(Keeping::Disk);
     }
     run.harms.allow([Harm::VacantLock]);
@@ -224,11 +242,11 @@ pub(in crate::swarm) fn run(seed: u64) {
 
 #[test]
 fn shared_conditions_do_no_harm() {
-    // With the further seeds, voters are back during a handover or an election.
-    seeds(4_000..4_040)
+    seeds(4_000..4_040).into_iter().for_each(run);
+    // Voters are back during a handover or an election.
+    [63, 600, 1483, 1971]
         .into_iter()
-        .chain([63, 600, 1483, 1971])
         // A non-voter is back before the last agent has stopped.
         .chain([756, 1380])
-        .for_each(run);
+        .for_each(|seed| run_in(seed, None));
 }

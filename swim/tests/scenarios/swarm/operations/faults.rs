@@ -51,11 +51,6 @@ impl Run {
                 self.within(secs(60), "the host is back", |run| {
                     run.cluster.is_unanimous()
                 });
-                // The voters that it knew were replaced, and its log asks for a restart.
-                if self.cluster.node(self.hosts[at].pid).is_unverified() {
-                    self.run(secs(1));
-                    self.restart_agent(at);
-                }
             }
             Some(Lasting::HostDown(at)) => {
                 self.log(format_args!("remove {at}"));

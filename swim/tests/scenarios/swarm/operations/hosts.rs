@@ -113,6 +113,11 @@ impl Run {
         };
         let zone = fleet.zones.iter().cycle().nth(at);
         launch.tags = Tags::new(zone.map(|zone| ("zone", zone))).expect("a valid tag");
+        let mut has_jobs = true;
+        if let Some(shape) = self.shape.as_ref().filter(|shape| at < shape.hosts()) {
+            launch = shape.launch(at);
+            has_jobs = shape.has_jobs_on_servers || at >= shape.servers;
+        }
         let is_at_limits = self.dice.chance(fleet.at_limits);
         if is_at_limits {
             let name = format!("{at:-<0$}", limits::NAME_BYTES);
@@ -129,8 +134,12 @@ impl Run {
             "host {at}: {keeping:?}, zone {zone:?}, at limits: {is_at_limits}"
         ));
         let pid = self.launch(at, &launch, &settings);
+        let mut programs = Program::of_host(at, at == 0 || self.dice.chance(0.6));
+        if !has_jobs {
+            programs.clear();
+        }
         self.hosts.push(Host {
-            programs: Program::of_host(at, at == 0 || self.dice.chance(0.6)),
+            programs,
             launch,
             settings,
             pid,
@@ -145,7 +154,7 @@ impl Run {
         let seeds = self
             .running()
             .into_iter()
-            .take(3)
+            .take(if launch.seeds.is_empty() { 3 } else { 0 })
             .map(|at| self.hosts[at].launch.addr);
         let mut launch = seeds.fold(launch.clone().config(settings.config.clone()), Launch::seed);
         if let Some(keys) = &self.fleet.keys {
@@ -228,7 +237,8 @@ impl Run {
             .collect()
     }
 
-    /// Three able hosts survive the loss of one, and three zones that of a zone.
+    /// Three able hosts survive the loss of one, and five that of two, unless three zones must
+    /// survive that of a zone.
     pub(super) fn has_good_voters(&self) -> bool {
         let (voters, able, zones) = (self.voters(), self.able(), self.zones());
         let survives = |fails: &dyn Fn(usize) -> bool| {
@@ -237,6 +247,9 @@ impl Run {
         };
         survives(&|_| false)
             && (able.len() < 3 || able.iter().all(|one| survives(&|at| at == *one)))
+            && (able.len() < 5
+                || zones.len() >= 3
+                || voters.iter().filter(|at| able.contains(at)).count() == 5)
             && (zones.len() < 3
                 || zones
                     .iter()

@@ -20,7 +20,9 @@ use self::harms::Harms;
 use self::hosts::{Fleet, Host};
 use self::programs::Leadership;
 use super::crontab::Crontab;
+use super::shapes::Shape;
 use crate::support::*;
+use crate::tolerance::SlotWatch;
 
 const ROUNDS: usize = 3;
 const TICK: Duration = ms(10);
@@ -32,6 +34,9 @@ struct Run {
     hosts: Vec<Host>,
     leadership: Leadership,
     harms: Harms,
+    slots: SlotWatch,
+    /// Without one, each host is drawn by itself.
+    shape: Option<Shape>,
     crontab: Option<Crontab>,
     stalls: Option<conditions::Stalls>,
     /// The hosts on which the previous release is installed.
@@ -101,6 +106,8 @@ impl Run {
             hosts: Vec::new(),
             leadership: Leadership::default(),
             harms: Harms::default(),
+            slots: SlotWatch::default(),
+            shape: None,
             crontab: None,
             stalls: None,
             previous_release: Vec::new(),
@@ -125,6 +132,7 @@ impl Run {
                 self.cluster.note_lock_read(*pid, *lock);
             }
             self.observe();
+            self.slots.check(&self.cluster);
         }
     }
 

@@ -241,7 +241,7 @@ fn a_witness_keeps_its_deadline_across_a_lease_gap() {
     bench.run(at(200));
     bench.recheck_cases(at(200));
     bench.run(at(1_250));
-    assert_eq!(bench.gone(), [], "one witness has not answered");
+    assert!(bench.gone().is_empty(), "one witness has not answered");
     bench.run(at(1_350));
     assert_eq!(bench.gone(), [20]);
 }
