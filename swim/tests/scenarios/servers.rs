@@ -165,6 +165,8 @@ fn workers_learn_of_a_lost_quorum_within_two_seconds_of_a_server() {
             all_report(cluster, zone, Quorum::Lost)
         });
         cluster.run_for(secs(10));
+        // A confirmation can shorten a suspicion to a time in the past, which is no lateness.
+        assert!(zone.iter().all(|pid| cluster.node(*pid).stats().late == 0));
         assert_eq!(
             all_events(&cluster, "quorum-lost", since).len(),
             zone.len() + 1

@@ -193,6 +193,13 @@ fn a_member_whose_snapshot_is_later_than_the_others_adopts_their_view() {
         }
         cluster.run_for(secs(5));
         let (leader, _) = roles(&cluster);
+        if late == 3 {
+            // A cluster that is behind it could be a copy, which it reports as a conflict.
+            for at in 20..40 {
+                cluster.launch(non_voting(at).seed(Launch::numbered(0).addr));
+                cluster.run_for(ms(200));
+            }
+        }
         let epoch = cluster.node(leader).mark().map(|mark| mark.epoch);
         let last = cluster.restart(pids[late]);
         must(&mut cluster, secs(10), "one view", |cluster| {

@@ -1,4 +1,4 @@
-//! Repairs a log with decided entries that the other voters have lost (design: Voters).
+//! Repairs a log with decided entries that the other voters have lost (design: Restored disks).
 //!
 //! In Paxos, a log that was accepted under a higher ballot begins with all that this voter has
 //! decided. That no longer holds if disks were restored from snapshots of different moments, and

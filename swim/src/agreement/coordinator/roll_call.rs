@@ -1,5 +1,5 @@
 //! A new set of voters needs a majority that has answered since the change became due. Otherwise a
-//! host that has just failed could be appointed, and no quorum would be left (design: Voters).
+//! host that has just failed could be appointed, and no quorum would be left (design: Voter slots).
 
 use std::collections::BTreeMap;
 use std::time::Duration;

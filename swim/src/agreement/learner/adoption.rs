@@ -1,4 +1,4 @@
-//! Decides whether another member's roster replaces this node's (design: Voters).
+//! Decides whether another member's roster replaces this node's (design: Unverified rosters).
 
 use super::Learner;
 use super::quorum::VoteStatus;

@@ -99,22 +99,27 @@ impl Learner {
         }
     }
 
+    /// The leave message may have overtaken the last sign of the quorum, so that gets a moment.
+    pub(crate) fn on_voter_left(&mut self, vote: VoteStatus, cx: &mut RoleContext<'_>) {
+        if self.doubt.is_none() && !self.announced_lost {
+            self.check_stopped_voters(SECOND_OPINION, vote, cx);
+        }
+    }
+
     /// If the leave messages of voters have left no majority, the last sign of the quorum expires
     /// as soon as it would on a voter.
-    pub(crate) fn check_stopped_voters(&mut self, vote: VoteStatus, cx: &mut RoleContext<'_>) {
+    fn check_stopped_voters(
+        &mut self,
+        least: Duration,
+        vote: VoteStatus,
+        cx: &mut RoleContext<'_>,
+    ) {
         if !vote.votes
-            && self.doubt.is_none()
             && self.voter_names().any(|voter| has_left(voter, cx))
             && self.are_voters_missing(vote, cx)
             && let Some(age) = self.quorum_age(vote, cx)
         {
             let left = Learner::timeout_of_voter(cx).saturating_sub(age);
-            // A sign that has been overtaken by the loss must not end it for a moment.
-            let least = if self.announced_lost {
-                Duration::ZERO
-            } else {
-                SECOND_OPINION
-            };
             self.set_doubt(cx.now + left.max(least), age, vote, cx);
         }
     }
@@ -128,7 +133,7 @@ impl Learner {
     ) {
         let is_refuted = |doubt: &mut Doubt| age < cx.now.since(doubt.since) + doubt.stale_age;
         if self.doubt.take_if(is_refuted).is_some() {
-            self.check_stopped_voters(vote, cx);
+            self.check_stopped_voters(Duration::ZERO, vote, cx);
         }
     }
 

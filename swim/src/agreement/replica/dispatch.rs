@@ -127,7 +127,7 @@ impl Replica {
                 learner.check_voter_presence(voter.status(cx), cx);
                 voter.save_history(learner, cx);
             }
-            Input::VoterLeft => learner.check_stopped_voters(voter.status(cx), cx),
+            Input::VoterLeft => learner.on_voter_left(voter.status(cx), cx),
             Input::CatchUp(from) => drop(learner.catch_up(from, Duration::ZERO, cx)),
             Input::Expect(lineage_hash) => learner.expect(lineage_hash, cx),
             Input::Met(encounter) => learner.on_encounter(encounter, cx),

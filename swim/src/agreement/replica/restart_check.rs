@@ -1,6 +1,6 @@
 //! A sole voter needs nobody to elect it, even if its disk was restored from a snapshot and others
 //! have voted since. So after a restart, it first asks its seeds and the members that it remembers.
-//! No member can be ahead of a sole voter whose disk is current (design: Voters).
+//! No member can be ahead of a sole voter whose disk is current (design: Restored disks).
 
 use std::net::SocketAddr;
 use std::time::Duration;

@@ -18,7 +18,7 @@ impl Membership {
     pub(crate) fn handle_lateness(&mut self, late: Duration, cx: &mut Context<'_>) {
         self.refute_after_pause(late, cx);
         for name in self.table.suspects().cloned().collect::<Vec<_>>() {
-            self.change_suspicion(&name, |suspicion| suspicion.postpone(late));
+            self.change_suspicion(&name, cx.now, |suspicion| suspicion.postpone(late));
         }
     }
 
@@ -112,7 +112,7 @@ impl Membership {
             Some(Status::Alive) => self.suspect(name, (&by, None), &[], false, cx),
             Some(Status::Unreachable | Status::Left) | None => return,
         }
-        self.change_suspicion(name, Suspicion::shorten);
+        self.change_suspicion(name, cx.now, Suspicion::shorten);
         self.add_refusals(name, refused, cx);
     }
 
@@ -201,7 +201,7 @@ impl Membership {
     }
 
     fn confirm(&mut self, name: &Name, by: &Name, refused: &[Name], cx: &mut Context<'_>) {
-        let is_confirmed = self.change_suspicion(name, |suspicion| suspicion.confirm(by));
+        let is_confirmed = self.change_suspicion(name, cx.now, |suspicion| suspicion.confirm(by));
         if !self.add_refusals(name, refused, cx) && is_confirmed == Some(true) {
             spread(name, Priority::Confirmation, cx);
         }
@@ -211,23 +211,28 @@ impl Membership {
     /// news.
     fn add_refusals(&mut self, name: &Name, refused: &[Name], cx: &mut Context<'_>) -> bool {
         let now = cx.now;
-        let is_news = self.change_suspicion(name, |suspicion| suspicion.refuse(refused, now));
+        let is_news =
+            self.change_suspicion(name, cx.now, |suspicion| suspicion.refuse(refused, now));
         if is_news == Some(true) {
             spread(name, Priority::Belief, cx);
         }
         is_news == Some(true)
     }
 
-    /// Changes a suspicion, and keeps its timer in step.
+    /// Changes a suspicion, and keeps its timer in step. A timer in the past would make this node
+    /// believe that it has run late.
     fn change_suspicion<T>(
         &mut self,
         name: &Name,
+        now: Time,
         change: impl FnOnce(&mut Suspicion) -> T,
     ) -> Option<T> {
         let suspicion = self.table.get_mut(name.as_str())?.suspicion.as_mut()?;
         let result = change(suspicion);
-        self.timers
-            .set(Timer::Suspicion(name.clone()), suspicion.deadline());
+        self.timers.set(
+            Timer::Suspicion(name.clone()),
+            suspicion.deadline().max(now),
+        );
         Some(result)
     }
 

@@ -61,7 +61,7 @@ def main() -> int:
     binaries = os.environ["MUSTER_BIN"], os.environ.get("MUSTER_EARLIER")
     conditions = draw_conditions(options.seed, fleet.preset) if options.conditions is None else options.conditions
     log(f"conditions: {', '.join(conditions) or 'none'}")
-    deployment = Deployment(folder / "history", *binaries, options.agent_flag, options.earlier_agents)
+    deployment = Deployment(folder / "history", *binaries, options.agent_flag, options.earlier_agents, fleet.has_few_seeds)
     scene = Scene(Cluster(fleet, deployment, Conditions(conditions)))
     subprocess.Popen([sys.executable, "-BS", PROGRAMS / "starvation.py", folder / "history"])
     try:

@@ -40,7 +40,8 @@ class Cluster:
         number, cleanup = next(self.numbers), contextlib.ExitStack()
         link = cleanup.enter_context(adjustable_link(Host(number, self.deployment.history.parent)))
         keys = self.healthy()[0].key_file.read_text() if self.machines else new_key()
-        machine = Machine(link, self.deployment, self.fleet.draw_member(number, is_essential), keys)
+        settings = self.fleet.draw_member(number, is_essential, len(self.eligible()))
+        machine = Machine(link, self.deployment, settings, keys)
         log(f"  {machine.name}: {machine.settings}")
         cleanup.enter_context(self.conditions.imposed_on(machine))
         self.links[machine] = cleanup

@@ -52,6 +52,7 @@ class Deployment:
     flags: list[str]
     # Whether all agents run the previous release, for a comparison.
     is_earlier: bool = False
+    has_few_seeds: bool = False
     seeds: list[str] = field(default_factory=list)
 
 
@@ -92,6 +93,8 @@ class Machine:
         flags = [f"--name={self.settings.name}", f"--config={self.write_settings()}", f"--bind={self.host.address}"]
         flags += [f"--key-file={self.key_file}", f"--data-dir={self.disk}/muster", *self.deployment.flags]
         self.seeds = list(self.deployment.seeds) if has_seeds else []
+        if self.deployment.has_few_seeds and (self.disk / "muster").exists():
+            self.seeds = [seed for seed in self.seeds if seed != self.host.address][-1:]
         flags += [f"--join={seed}" for seed in self.seeds]
         flags += [f"--consul-http=127.0.0.1:{CONSUL_PORT}", "--consul-write-from=127.0.0.0/8"]
         self.agent = Agent(self.name, self.host.folder, *flags, host=self.host, binary=self.binary)
@@ -129,10 +132,11 @@ class Machine:
             "library": [sys.executable, f"{PROGRAMS}/library.py", *arguments, str(self.endpoint)],
             "lock": [*forever, "lock", "wrapped", "--watchdog=3s", "--", *job, "5"],
             "shard": [*forever, "shard", "wrapped", "--count=3", "--watchdog=3s", "--", *job, "inf"],
-            "own-lock": [*forever, "lock", f"own-{port}", "--", *daemon, port, "lock"],
-            "own-shard": [*forever, "shard", f"own-{port}", "--count=1", "--", *daemon, port, "shard"],
             "cron": [*cron, *muster],
         }
+        if self.settings.has_jobs:
+            commands["own-lock"] = [*forever, "lock", f"own-{port}", "--", *daemon, port, "lock"]
+            commands["own-shard"] = [*forever, "shard", f"own-{port}", "--count=1", "--", *daemon, port, "shard"]
         if self.settings.is_candidate:
             check = f"--check=exec:test ! -e {shlex.quote(str(self.sabotage.hangs))}"
             options = [f"--port={port}", check, "--check-failures=2", "--start-timeout=3s"]
@@ -168,6 +172,8 @@ class Machine:
             self.stop_agent(signal.SIGKILL)
 
     def power_on(self) -> None:
+        if not self.settings.keeps_disk and (self.disk / "muster").exists():
+            self.wipe_disk()
         self.host.connect()
         self.start_agent()
         self.start_programs()
@@ -187,7 +193,9 @@ class Machine:
         return {}
 
     def has_suspended_voting(self) -> bool:
-        return "voting-suspended" in self.host.log("agent").read_text().rpartition("agent-started")[2]
+        """Only the previous release needs a restart for that."""
+        log = self.host.log("agent").read_text().rpartition("agent-started")[2]
+        return self.binary != self.deployment.binary and "voting-suspended" in log
 
     def is_ready(self) -> bool:
         """The check between two hosts of a rolling restart."""

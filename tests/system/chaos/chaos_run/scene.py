@@ -19,11 +19,15 @@ from .checks.events import instances_gone
 from .cluster import Cluster, names
 from .history import Entry, Reader, Recorder
 from .machine import LOCKS, RESOURCES, Machine
+from .timing import PRESETS
 
 Victims = list[Machine]
 
 # How soon after a step everything must work again. The second removal of a member delays its return by 30 s.
 RECOVERY = 90
+
+# How soon after all hosts are back the cluster has all its voters.
+FULL_TOLERANCE = 10
 
 # A cluster is steady once it has worked without any change for these seconds, or for `lease` if that is longer.
 QUIET = 2.5
@@ -160,8 +164,11 @@ class Scene:
         eventually(has_written, f"a lock on {machine.name}", RECOVERY, 0.2)
 
     def await_whole(self) -> None:
-        defect = self.cluster.defect
-        eventually(lambda: not defect(), lambda: f"a whole cluster ({defect()})", RECOVERY, 0.2)
+        members, voters = self.cluster.defect_of_members, self.cluster.defect
+        eventually(lambda: not members(), lambda: f"a whole cluster ({members()})", RECOVERY, 0.2)
+        # docs/cluster.md, "Voters": the times are for the default `lease`, and grow with it.
+        limit = FULL_TOLERANCE * max(1, self.cluster.timing().lease / PRESETS["lan"].lease)
+        eventually(lambda: not voters(), lambda: f"the full fault tolerance ({voters()})", limit, 0.2)
 
     def await_steady(self) -> None:
         """Waits for the end of all effects of the earlier steps, so that those explain no later harm."""
@@ -200,7 +207,7 @@ class Scene:
                 self.daemons[entry["port"], entry["job"]] = entry["pid"] if entry["op"] == "started" else None
         self.entries_read = len(entries)
         for machine in self.cluster.machines:
-            for job in "lock", "shard":
+            for job in ["lock", "shard"] if machine.settings.has_jobs else []:
                 if not Path(f"/proc/{self.daemons.get((machine.port, job))}").exists():
                     return f"the job under the {job} of {machine.name} is not running"
         if not self.history.since(time.monotonic() - 2, "lock-ledger"):

@@ -154,7 +154,7 @@ def restart_readmitted(scene: Scene) -> None:
 
 
 def restart_suspended(scene: Scene, victims: Victims) -> None:
-    """A member that was away while all voters changed asks for a restart before it votes again."""
+    """An agent of 0.6 that was away while all voters changed asks for a restart before it votes again."""
     eventually(lambda: not scene.cluster.defect_of_members(), lambda: str(scene.cluster.defect()), RECOVERY, 0.2)
     if suspended := [victim for victim in victims if victim.has_suspended_voting()]:
         perform(scene, "rolling-restart", suspended)

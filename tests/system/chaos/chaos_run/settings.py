@@ -30,6 +30,10 @@ class Settings:
     priority: int
     stop_signal: str
     stop_timeout: int | None
+    # Whether it runs a job under a lock and a shard of its own.
+    has_jobs: bool
+    # Whether its disk outlasts a loss of power.
+    keeps_disk: bool
 
     def toml(self) -> str:
         lines = [f'preset = "{self.preset}"', f"non_voting = {json.dumps(self.non_voting)}"]
@@ -41,6 +45,8 @@ class Settings:
         traits = {
             f"zone {self.tags.get('zone')}": "zone" in self.tags,
             "non-voting": self.non_voting,
+            "no jobs": not self.has_jobs,
+            "temporary disk": not self.keeps_disk,
             f"candidate with priority {self.priority}": self.is_candidate,
             "longest name": len(self.name.encode()) == NAME_BYTES,
             f"{size_of(self.tags)} bytes of tags": len(self.tags) > 1,
@@ -59,9 +65,15 @@ class Fleet:
         self.timing = vary(PRESETS[self.preset], dice) if dice.random() < 0.5 else PRESETS[self.preset]
         self.zones = dice.choice(["", "", "ab", "abc", "abcaa", "abcde"])
         self.own_timing, self.non_voting, self.at_limits = (dice.choice([0, 0.3]) for _ in range(3))
+        self.shape = random.Random(f"shape {seed}")
+        # If it is not 0, only this many hosts may vote, and the jobs run on the others.
+        self.servers = self.shape.choice([0, 0, 0, 3, 3, 5])
+        # Whether an agent that has a data directory knows only one other host as a seed.
+        self.has_few_seeds = self.shape.random() < 0.5
+        self.temporary_disks = self.shape.choice([0, 0.5])
 
-    def draw_member(self, number: int, is_essential: bool) -> Settings:
-        """An essential member can vote, and runs every workload."""
+    def draw_member(self, number: int, is_essential: bool, eligible: int) -> Settings:
+        """An essential member can vote, and runs every workload. `eligible` hosts can vote already."""
         dice, name = self.dice, f"h{number}"
         tags = {"zone": self.zones[(number - 1) % len(self.zones)]} if self.zones else {}
         has_services = True
@@ -70,17 +82,23 @@ class Fleet:
         if dice.random() < self.at_limits:
             has_services = is_essential or dice.random() < 0.5
             tags = padded(tags, TAG_COUNT, TAG_BYTES)
+        timing = vary(self.timing, dice) if dice.random() < self.own_timing else self.timing
+        non_voting = not is_essential and dice.random() < self.non_voting
+        if self.servers:
+            non_voting = not is_essential and eligible >= self.servers
         return Settings(
             name=name,
             preset=self.preset,
-            timing=vary(self.timing, dice) if dice.random() < self.own_timing else self.timing,
+            timing=timing,
             tags=tags,
-            non_voting=not is_essential and dice.random() < self.non_voting,
+            non_voting=non_voting,
             has_services=has_services,
             is_candidate=is_essential or (has_services and (number == 2 or dice.random() < 0.4)),
             priority=self.controls.choice([0, 0, -1, 5, 10]),
             stop_signal=self.controls.choice(["TERM", "TERM", "INT", "QUIT"]),
             stop_timeout=self.controls.choice([None, 2, 20]),
+            has_jobs=is_essential or non_voting or not self.servers,
+            keeps_disk=not non_voting or self.shape.random() >= self.temporary_disks,
         )
 
 

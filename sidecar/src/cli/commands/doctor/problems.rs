@@ -112,7 +112,7 @@ fn check_of(problem: &OpenProblem, me: &str) -> Option<&'static str> {
         | "storage-slow"
         | "client-limit"
         | "unsupported-release" => Some("cluster"),
-        "fault-tolerance" => Some("voters"),
+        "fault-tolerance" | "voting-suspended" => Some("voters"),
         what if what.starts_with("members-") => Some("members"),
         _ => Some("work"),
     }

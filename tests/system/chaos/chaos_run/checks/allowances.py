@@ -134,7 +134,7 @@ def lost_quorums(one: Disturbance) -> Iterator[Allowance]:
     if one.kind in NOT_VOTING and not one.is_too_short_for_election:
         hosts = EVERYWHERE if one.breaks_quorum else one.hosts
         yield Allowance({Effect.LOST_QUORUM}, hosts, one.first, min(one.voting + one.election, one.steady))
-    if one.kind in ("leave", "remove", "recovery") or (one.kind == "stop" and one.breaks_quorum and not one.is_routine):
+    if one.kind in ("leave", "recovery") or (one.kind == "stop" and one.breaks_quorum and not one.is_routine):
         yield Allowance({Effect.SOLE_VOTER}, EVERYWHERE, one.first, one.expiry)
 
 

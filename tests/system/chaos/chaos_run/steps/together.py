@@ -1,20 +1,27 @@
 """Steps that affect any set of hosts at the same moment."""
 
+import contextlib
 import re
 import signal
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 
+from testbed.faults import cut_off
+from testbed.schedule import pause
 from testbed.wait import eventually
 
 from ..cluster import names
 from ..machine import Machine
 from ..scene import Scene, Victims
 from .rollouts import some_or_all
-from .step import Action, Step, minority
+from .step import Action, Step, everyone, minority
 
 # The seconds beyond the tolerance within which all members list a host that stays off as dead.
 LISTED_WITHIN = 60
+
+# docs/cluster.md, "Voters": the seconds after which a host that answers again counts as up, on fast disks.
+COUNTS_AS_UP = 3
+SAVES_PER_CHANGE = 10
 
 
 def in_parallel(action: Callable[[Machine], None], machines: Victims) -> None:
@@ -80,8 +87,47 @@ def one_lost_and_others(scene: Scene) -> Victims:
     return lost + ([machine for machine in some_or_all(scene) if machine not in lost] or scene.others(lost))
 
 
+def fail_in_turns(scene: Scene, victims: Victims) -> None:
+    """As many voters as may fail are declared dead and return. Just afterwards, as many others lose power."""
+    first, second = victims[: len(victims) // 2], victims[len(victims) // 2 :]
+    with scene.disturbing("outage", first), contextlib.ExitStack() as stack:
+        for victim in first:
+            stack.enter_context(cut_off(victim.host))
+        for victim in first:
+            await_death(scene, victim)
+        scene.record_status()
+    pause(COUNTS_AS_UP + SAVES_PER_CHANGE * scene.cluster.conditions.sync)
+    with scene.disturbing("power-off", second):
+        in_parallel(Machine.power_off, second)
+        for victim in second:
+            await_death(scene, victim)
+        scene.record_status()
+        in_parallel(Machine.power_on, second)
+
+
+def two_minorities(scene: Scene) -> Victims:
+    """Requires three or five working voters. With three zones, only one may fail."""
+    _, voters = scene.cluster.roles()
+    machines = [machine for machine in everyone(scene) if machine.name in voters]
+    if len(machines) != len(voters) or len(voters) < 3:
+        return []
+    zones = {machine.settings.tags.get("zone") for machine in scene.cluster.eligible()}
+    return machines[: 2 if len(zones) >= 3 else len(voters) - 1]
+
+
+def all_voters(scene: Scene) -> Victims:
+    """Requires a host that does not vote."""
+    (_, voters), machines = scene.cluster.roles(), everyone(scene)
+    victims = [machine for machine in machines if machine.name in voters]
+    return victims if len(victims) < len(machines) else []
+
+
 FAULTS = {
+    "fail-in-turns": Step(fail_in_turns, two_minorities, removes=True, is_interruptible=False),
     "kill-together": Step(restart_together(signal.SIGKILL), some_or_all),
     "power-failure": Step(power_failure, one_lost_and_others),
 }
-OPERATIONS = {"restart-together": Step(restart_together(signal.SIGTERM), some_or_all)}
+OPERATIONS = {
+    "restart-together": Step(restart_together(signal.SIGTERM), some_or_all),
+    "restart-voters": Step(restart_together(signal.SIGTERM), all_voters),
+}
