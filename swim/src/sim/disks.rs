@@ -246,8 +246,12 @@ impl Disks {
     pub(super) fn holds(&self, name: &str, memory: VoterId) -> bool {
         let disk = self.disks.get(name);
         disk.is_some_and(|disk| {
-            let id = disk.key.as_ref().map(VoterKey::id);
-            id == Some(memory) && !disk.stored.is_empty()
+            let state = PersistentState {
+                key: disk.key.clone(),
+                durable: true,
+                stored: disk.stored.clone().into_iter().collect(),
+            };
+            state.id() == memory && !disk.stored.is_empty()
         })
     }
 }

@@ -122,7 +122,10 @@ fn three_servers_restart_beside_a_thousand_workers_and_no_job_ends() {
         restart_servers(&mut cluster, |cluster| {
             deadlines.run(cluster, workers, ms(50))
         });
-        deadlines.run(&mut cluster, workers, secs(8));
+        for _ in 0..160 {
+            deadlines.run(&mut cluster, workers, ms(50));
+            assert!(all_report(&cluster, workers, Quorum::Held));
+        }
         assert!(cluster.is_unanimous());
     }
 }

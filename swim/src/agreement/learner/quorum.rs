@@ -137,6 +137,7 @@ impl Learner {
             return self.on_quorum_heard(Duration::ZERO, vote, cx);
         }
         self.quorum_due.take_if(|due| *due <= cx.now);
+        self.drop_outdated_doubt(vote, cx);
         if self.reported_quorum(vote, cx) != Quorum::Lost {
             // The node ran late, or has stopped voting and so waits longer.
             self.set_quorum_timer(vote, cx);

@@ -24,10 +24,17 @@ const REPEAT_AFTER: Duration = Duration::from_millis(400);
 /// A reason to report the quorum as lost before its last sign has expired.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Doubt {
+    cause: Cause,
     pub(super) lost_at: Time,
     since: Time,
     /// A sign of the quorum ends the doubt unless it was already this old when the doubt began.
     stale_age: Duration,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Cause {
+    VoterWithoutQuorum,
+    StoppedVoters,
 }
 
 /// How far a voter is with notifying the other members.
@@ -95,7 +102,13 @@ impl Learner {
             for name in self.other_voters(cx) {
                 cx.emit(Output::Ping { name });
             }
-            self.set_doubt(lost_at, stale_age, vote, cx);
+            self.doubt = Some(Doubt {
+                cause: Cause::VoterWithoutQuorum,
+                lost_at,
+                since: cx.now,
+                stale_age,
+            });
+            self.set_quorum_timer(vote, cx);
         }
     }
 
@@ -114,14 +127,32 @@ impl Learner {
         vote: VoteStatus,
         cx: &mut RoleContext<'_>,
     ) {
-        if !vote.votes
-            && self.voter_names().any(|voter| has_left(voter, cx))
-            && self.are_voters_missing(vote, cx)
+        if self.have_voters_stopped(vote, cx)
             && let Some(age) = self.quorum_age(vote, cx)
         {
             let left = Learner::timeout_of_voter(cx).saturating_sub(age);
-            self.set_doubt(cx.now + left.max(least), age, vote, cx);
+            self.doubt = Some(Doubt {
+                cause: Cause::StoppedVoters,
+                lost_at: cx.now + left.max(least),
+                since: cx.now,
+                stale_age: age,
+            });
+            self.set_quorum_timer(vote, cx);
         }
+    }
+
+    /// The news that the voters are back, or were replaced, can follow the last sign of the quorum.
+    pub(super) fn drop_outdated_doubt(&mut self, vote: VoteStatus, cx: &NodeState<'_>) {
+        if !self.announced_lost && !self.have_voters_stopped(vote, cx) {
+            self.doubt
+                .take_if(|doubt| doubt.cause == Cause::StoppedVoters);
+        }
+    }
+
+    fn have_voters_stopped(&self, vote: VoteStatus, cx: &NodeState<'_>) -> bool {
+        !vote.votes
+            && self.voter_names().any(|voter| has_left(voter, cx))
+            && self.are_voters_missing(vote, cx)
     }
 
     /// Ends the doubt if a new sign of the quorum is recent enough.
@@ -135,21 +166,6 @@ impl Learner {
         if self.doubt.take_if(is_refuted).is_some() {
             self.check_stopped_voters(Duration::ZERO, vote, cx);
         }
-    }
-
-    fn set_doubt(
-        &mut self,
-        lost_at: Time,
-        stale_age: Duration,
-        vote: VoteStatus,
-        cx: &mut RoleContext<'_>,
-    ) {
-        self.doubt = Some(Doubt {
-            lost_at,
-            since: cx.now,
-            stale_age,
-        });
-        self.set_quorum_timer(vote, cx);
     }
 }
 

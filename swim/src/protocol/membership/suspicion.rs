@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::{Context, Membership, Timer, notify_coordinator, spread};
 use crate::agreement::Input as ToReplica;
-use crate::base::NotifySuspects;
+use crate::base::{NotifySuspects, Time};
 use crate::members::{Instance, Name, Rank, Statement, Status, Suspicion};
 use crate::runtime::{
     EventKind, Priority, ProbeFailure, State, ToDetection, ToGossip, UnreachableCause,
