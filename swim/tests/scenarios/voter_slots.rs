@@ -202,6 +202,14 @@ fn a_member_whose_snapshot_is_later_than_the_others_adopts_their_view() {
         }
         let epoch = cluster.node(leader).mark().map(|mark| mark.epoch);
         let last = cluster.restart(pids[late]);
+        if late == 3 && keeping == Keeping::Disk {
+            // So could one with a later view and earlier voters.
+            must(&mut cluster, secs(10), "a conflict", |cluster| {
+                let agreed = cluster.node(last).agreement(cluster.clock(last));
+                agreed.conflict.is_some() && agreed.quorum != Quorum::Held
+            });
+            continue;
+        }
         must(&mut cluster, secs(10), "one view", |cluster| {
             cluster.is_unanimous() && tolerance(cluster) == Some(1)
         });

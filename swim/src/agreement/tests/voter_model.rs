@@ -1,8 +1,9 @@
 //! Checks the rules for voters in every order of events, with the real [`choose_voters`] (design:
 //! Voter slots).
 //!
-//! A state has what is true of each host, and what the coordinator believes, which lags behind. Only
-//! what happens to the hosts counts towards the limit on events, and not the coordinator's steps.
+//! A state has what is true of each host, and what the coordinator believes, which lags behind.
+//! Only what happens to the hosts counts towards the limit on events, and not the coordinator's
+//! steps.
 
 mod previous_release;
 

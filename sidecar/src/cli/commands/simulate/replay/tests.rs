@@ -77,7 +77,8 @@ fn simultaneous_faults_share_one_line() {
 
 #[test]
 fn violation_shows_the_end_of_the_trace() {
-    let mut parted = scenario("partition", 6);
+    // The voters need none of the removed members, so those wait for their readmission.
+    let mut parted = scenario("partition", 12);
     parted.steps[0].lasts = None;
     parted.agree_within = Some(Duration::from_secs(1));
     let text = timeline(&parted, 1).join("\n");
