@@ -81,10 +81,14 @@ pub(crate) fn of_agent(report: &StatusReport, unready: Option<&str>) -> Vec<Open
         let text = format!(
             "the voters are {names}; {now} more {voters} may fail ({full} when all voters work)"
         );
-        let advice = "restart the voters that are down, or add a member, which replaces one within \
-                      seconds; `muster members` shows their states. A voter that is alive also \
-                      needs a working disk, and UDP to and from the coordinator";
-        all.push(plain("fault-tolerance", text, advice));
+        let mut advice = "restart the voters that are down, or add a member, which replaces one \
+                          within seconds; `muster members` shows their states. A voter that is \
+                          alive also needs a working disk, and UDP to and from the coordinator"
+            .to_owned();
+        if full > 1 {
+            advice += ". If a voter will not return, run `muster remove` for it";
+        }
+        all.push(plain("fault-tolerance", text, &advice));
     }
     all
 }
@@ -185,7 +189,8 @@ fn of_membership(report: &StatusReport, unready: Option<&str>) -> Option<OpenPro
             "quorum-lost",
             found,
             "run `muster status` on another host. If that host has quorum, this one is cut off: \
-             repair its network. Otherwise restart the missing voters; if a majority is \
+             repair its network. Otherwise restart the missing voters. One that is awaited \
+             although it runs has lost its data directory, or cannot write to it. If a majority is \
              permanently lost, see `muster recover --help`",
         ),
         (_, Some((seed, error))) => plain(

@@ -18,8 +18,7 @@ fn launch(at: usize) -> Launch {
     } else {
         non_voting(at)
     };
-    let servers = (0..SERVERS).filter(|_| at > 0);
-    servers
+    (0..SERVERS)
         .map(|at| Launch::numbered(at).addr)
         .fold(launch, Launch::seed)
 }

@@ -51,9 +51,16 @@ pub(crate) struct SlotWatch {
     last: Option<(Lineage, Vec<Name>)>,
     /// How many processes had begun to leave by then.
     leavers: usize,
+    retiring: Vec<Pid>,
 }
 
 impl SlotWatch {
+    /// A member that leaves permanently gives up its vote before its lifecycle changes.
+    pub(crate) fn retire(&mut self, cluster: &mut Cluster, pid: Pid) {
+        self.retiring.push(pid);
+        cluster.retire(pid);
+    }
+
     pub(crate) fn check(&mut self, cluster: &Cluster) {
         let Some(leader) = coordinator(cluster).filter(|pid| !cluster.launched(*pid).stranger)
         else {
@@ -61,10 +68,11 @@ impl SlotWatch {
         };
         let agreed = cluster.node(leader).agreement(cluster.clock(leader));
         let has_left = |pid: &Pid| {
-            matches!(
-                cluster.node(*pid).lifecycle(),
-                Lifecycle::Leaving | Lifecycle::Left
-            )
+            self.retiring.contains(pid)
+                || matches!(
+                    cluster.node(*pid).lifecycle(),
+                    Lifecycle::Leaving | Lifecycle::Left
+                )
         };
         let leavers = cluster.processes().filter(has_left).count();
         if let Some((lineage, before)) = &self.last

@@ -249,7 +249,7 @@ fn fill_slots<'a>(
     {
         chosen.push(spares.remove(best));
     }
-    spares.retain(|spare| spare.presence == Presence::Steady && !spare.is_degraded);
+    spares.retain(|spare| !spare.is_degraded);
     balance_zones(&mut chosen, spares);
     chosen
 }

@@ -3,7 +3,6 @@
 
 use super::Replica;
 use crate::agreement::NodeState;
-use crate::base::limits;
 use crate::members::Instance;
 use crate::wire::{Position, ViewHeader};
 
@@ -55,8 +54,8 @@ impl Replica {
     /// Whether this node and the sender of this header are both in touch with a quorum. If it is
     /// the same one, neither needs the other to learn anything.
     pub(crate) fn both_have_quorum(&self, theirs: ViewHeader, cx: &NodeState<'_>) -> bool {
-        let age = limits::QUORUM_AGE_STEP * u32::from(theirs.quorum_age);
-        theirs.quorum_age < u8::MAX && age <= cx.config.period * 2 && self.is_in_touch(cx)
+        let age = theirs.age_of_quorum();
+        age.is_some_and(|age| age <= cx.config.period * 2) && self.is_in_touch(cx)
     }
 
     fn is_in_touch(&self, cx: &NodeState<'_>) -> bool {

@@ -190,6 +190,8 @@ fn voters_are_spread_over_the_zones() {
         (3, "a[x]1v* b[x]2v c[x]3v d[y]4~", "abc", "only for a steady one"),
         (5, "a[x]1v* b[x]2v c[x]3v d[x]4v e[x]5v f[y]6 g[y]7", "abcfg", "twice"),
         (3, "a[x]5v* b[x]2v c[x]3v d[y]4", "abd", "never the coordinator"),
+        (0, "a[x]1v* b[x]2v c[y]3v d[z]4<", "abc+d", "a removed member is needed for its zone"),
+        (0, "a[x]1v* b[x]2v c[x]3v d[y]4v e[z]5v<", "ade", "or keeps its slot for that"),
         (1, "a[x]1v* b[y]2", "a", "one is even in any zone"),
     ]);
 }

@@ -80,7 +80,10 @@ impl Meetings {
             position.view_header,
             Some(position.configuration),
         ));
-        if is_refused || cx.agreed.is_copy(position, &cx.around()) {
+        if is_refused
+            || cx.agreed.is_copy(position, &cx.around())
+            || cx.agreed.has_diverged(position)
+        {
             return cx.emit(ToReplica::MetCopy(addr));
         }
         let is_asked = theirs.is_to_seed

@@ -116,6 +116,8 @@ pub struct Cluster {
     has_twins: bool,
     /// Whether new processes play the previous release.
     plays_previous_release: bool,
+    /// Whether new processes never vote, even if they have a disk.
+    is_non_voting: bool,
     /// Host names that fail to resolve for a particular process.
     unresolvable: BTreeSet<(Pid, String)>,
     /// The number of packets sent to each address.
@@ -155,6 +157,7 @@ impl Cluster {
             names: BTreeMap::new(),
             tolerance: None,
             plays_previous_release: false,
+            is_non_voting: false,
             has_twins: false,
             unresolvable: BTreeSet::new(),
             sent_to: HashMap::new(),

@@ -42,7 +42,10 @@ impl Cluster {
         } else {
             launch.keeping
         };
-        let memory = self.stored_state(&launch.disk(), keeping);
+        let mut memory = self.stored_state(&launch.disk(), keeping);
+        if self.is_non_voting {
+            memory.key = None;
+        }
         let seed = self.dice.seed();
         let read = clock.read(now);
         let tolerance = self.tolerance.clone();
@@ -205,6 +208,11 @@ impl Cluster {
     /// its protocol version, and drop what it cannot decode.
     pub fn set_previous_release(&mut self, is_previous: bool) {
         self.plays_previous_release = is_previous;
+    }
+
+    /// Sets whether the processes that start from now on never vote, even if they have a disk.
+    pub fn set_non_voting(&mut self, is_non_voting: bool) {
+        self.is_non_voting = is_non_voting;
     }
 
     /// Requests a downgrade of the cluster version, or its end.

@@ -460,7 +460,7 @@ fn disk_answers(swarm: &mut Swarm, _: &mut Dice) {
 
 fn retire(swarm: &mut Swarm, dice: &mut Dice) {
     if let Some(pid) = victim(swarm, dice) {
-        swarm.cluster.retire(pid);
+        swarm.slots.retire(&mut swarm.cluster, pid);
     }
 }
 

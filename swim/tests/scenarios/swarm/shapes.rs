@@ -20,6 +20,7 @@ pub(super) struct Shape {
     pub(super) has_jobs_on_servers: bool,
     /// The server without a disk, which is a new voter after each start.
     pub(super) diskless: Option<usize>,
+    pub(super) have_workers_disks: bool,
     pub(super) seeds: Seeds,
     pub(super) zones: &'static [&'static str],
 }
@@ -45,6 +46,7 @@ impl Shape {
             diskless: Some(dice.number(1..5 * servers)).filter(|at| *at < servers),
             seeds: *dice.pick(&[Seeds::AllServers, Seeds::FirstServer, Seeds::Chain]),
             zones: zones[dice.number(0..zones.len())],
+            have_workers_disks: dice.chance(0.7),
         }
     }
 
@@ -52,13 +54,18 @@ impl Shape {
         self.servers + self.workers
     }
 
+    pub(super) fn is_worker(&self, at: usize) -> bool {
+        (self.servers..self.hosts()).contains(&at)
+    }
+
     pub(super) fn has_three_zones(&self) -> bool {
         self.zones.len() >= 3
     }
 
+    /// A worker must also start with [`muster_swim::sim::Cluster::set_non_voting`].
     pub(super) fn launch(&self, at: usize) -> Launch {
         let mut launch = Launch::numbered(at);
-        if at >= self.servers {
+        if self.is_worker(at) && !self.have_workers_disks {
             launch.keeping = Keeping::Nothing;
         } else if self.diskless == Some(at) {
             launch.keeping = Keeping::Process;
@@ -66,6 +73,8 @@ impl Shape {
         let zone = self.zones.iter().cycle().nth(at);
         launch.tags = Tags::new(zone.map(|zone| ("zone", zone))).expect("a valid tag");
         let seeds = match self.seeds {
+            // It remembers nobody after a restart, and any one seed may be down then.
+            _ if launch.keeping == Keeping::Nothing => 0..self.servers,
             Seeds::AllServers => 0..self.servers,
             Seeds::FirstServer => 0..1,
             Seeds::Chain => at.abs_diff(1)..at.abs_diff(1) + 1,

@@ -1,6 +1,7 @@
 //! Servers fail and return in a random order, never more at once than the cluster tolerates. The
 //! run checks the rules for voters all the time (design: Voter slots).
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use muster_swim::sim::{Cluster, Dice, Keeping, Pid};
@@ -49,9 +50,12 @@ pub(super) fn run(seed: u64) {
     );
     println!("seed {seed}: {shape:?}");
     let mut cluster = Cluster::new(seed, options());
-    let pids: Vec<Pid> = (0..shape.hosts())
-        .map(|at| cluster.launch(shape.launch(at)))
-        .collect();
+    let launch = |at| {
+        cluster.set_non_voting(shape.is_worker(at));
+        cluster.launch(shape.launch(at))
+    };
+    let pids: Vec<Pid> = (0..shape.hosts()).map(launch).collect();
+    cluster.set_non_voting(false);
     must(&mut cluster, secs(60), "one view", Cluster::is_unanimous);
     let server = |&pid| Server {
         pid,
@@ -187,6 +191,26 @@ impl Run {
             assert!(
                 tolerance(cluster) >= Some(best),
                 "{names:?} answer, and {voters:?} vote"
+            );
+            self.check_zones(&voters, slots);
+        }
+    }
+
+    /// If servers answer in three zones, the voters survive the loss of any zone.
+    fn check_zones(&self, voters: &[Name], slots: usize) {
+        let answering = self.servers.iter().filter(|server| server.fault.is_none());
+        let launches = answering.map(|server| self.cluster.launched(server.pid));
+        let zones = launches
+            .clone()
+            .filter_map(|launch| launch.tags.value("zone"));
+        let zones: BTreeSet<&str> = zones.collect();
+        for zone in &zones {
+            let outside = launches.clone().filter(|launch| {
+                launch.tags.value("zone") != Some(zone) && voters.contains(&launch.name)
+            });
+            assert!(
+                zones.len() < 3 || 2 * outside.count() > slots,
+                "the voters {voters:?} depend on zone {zone}"
             );
         }
     }

@@ -120,6 +120,9 @@ impl Run {
             }
             self.run(secs(1));
         }
+        for (at, ..) in &due {
+            self.note_departure_without_disk(*at);
+        }
         let began = self.cluster.now();
         while !due.is_empty() {
             assert!(self.cluster.now() < began + secs(6), "the agents exit");
@@ -217,7 +220,7 @@ fn run_in(seed: u64, shape: Option<Shape>) {
             run.await_cpu(at);
             run.kill_programs(at);
             run.hosts[at].programs.clear();
-            run.cluster.retire(pid);
+            run.slots.retire(&mut run.cluster, pid);
             run.await_exit(at, secs(11));
         }
         _ => {

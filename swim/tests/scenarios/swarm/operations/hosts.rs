@@ -164,8 +164,10 @@ impl Run {
         self.cluster.set_tolerance(settings.clone());
         self.cluster
             .set_previous_release(self.previous_release.contains(&at));
+        self.cluster.set_non_voting(self.is_worker(at));
         let pid = self.cluster.launch(launch);
         self.cluster.set_previous_release(false);
+        self.cluster.set_non_voting(false);
         self.cluster.open_catalog(pid, GRACE);
         serve(&mut self.cluster, pid, "web", &checked("web", 80));
         let times = [
@@ -198,12 +200,16 @@ impl Run {
             .collect()
     }
 
+    fn is_worker(&self, at: usize) -> bool {
+        self.shape.as_ref().is_some_and(|shape| shape.is_worker(at))
+    }
+
     /// The running hosts that are able to vote.
     pub(super) fn able(&self) -> Vec<usize> {
         let is_able = |host: &Host| host.launch.keeping == Keeping::Disk && !host.has_hung_disk;
         self.running()
             .into_iter()
-            .filter(|at| is_able(&self.hosts[*at]))
+            .filter(|at| is_able(&self.hosts[*at]) && !self.is_worker(*at))
             .collect()
     }
 

@@ -108,13 +108,16 @@ impl Run {
     }
 
     pub(super) fn await_exit(&mut self, at: usize, limit: Duration) {
-        let host = &mut self.hosts[at];
-        let node = self.cluster.node(host.pid);
-        // Otherwise the next instance reports a departure that the voters have missed.
-        if host.launch.keeping != Keeping::Disk {
-            host.lost_instance = Some(node.identity().instance);
-        }
+        self.note_departure_without_disk(at);
         self.within(limit, "the agent exits", |run| !run.is_running(at));
+    }
+
+    /// Only with a disk does the next instance report a departure that the voters have missed.
+    pub(super) fn note_departure_without_disk(&mut self, at: usize) {
+        let host = &mut self.hosts[at];
+        if host.launch.keeping != Keeping::Disk {
+            host.lost_instance = Some(self.cluster.node(host.pid).identity().instance);
+        }
     }
 
     /// As a Deployment does it: the old host stops when the new one has been ready for a moment.
@@ -132,7 +135,7 @@ impl Run {
         self.log(format_args!("retire {at}, coordinator {:?}", self.leader()));
         self.kill_programs(at);
         self.hosts[at].programs.clear();
-        self.cluster.retire(self.hosts[at].pid);
+        self.slots.retire(&mut self.cluster, self.hosts[at].pid);
         self.await_exit(at, secs(3));
         self.cluster.crash_host(self.hosts[at].pid);
     }
