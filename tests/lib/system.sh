@@ -131,6 +131,8 @@ step_chaos() {
     "${chaos[@]}" --seed 42 --conditions --steps power-off reload-timing drain short-outages || status=1
     "${chaos[@]}" --seed 1 --conditions disks --steps restart-together acknowledge-restart-all change-tags \
         register-services || status=1
+    "${chaos[@]}" --seed 36 --conditions --steps fail-in-turns || status=1
+    "${chaos[@]}" --seed 38 --conditions --steps restart-voters || status=1
     "${chaos[@]}" --seed 82 --members 3 --conditions --steps flapping-link power-off-after-agent || status=1
     "${chaos[@]}" kill-agent --seed 82 --members 3 --conditions --steps move && return "$status"
 }
