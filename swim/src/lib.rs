@@ -93,7 +93,7 @@ pub use features::latency::{LatencyRow, LatencyTicket};
 pub use features::leases::{Failure, FailureKind};
 pub use features::ledgers::{
     AppId, LedgerAnswer, LedgerError, LedgerHistory, LedgerId, LedgerInfo, LedgerPick,
-    LedgerTicket, LockLedgerError, LockLedgerRequest, NewLedger,
+    LedgerTicket, LockLedgerError, LockLedgerRequest, NewLedger, StoredLedgersError,
 };
 pub use features::locks::{
     Deferral, InvalidLockSecret, LockAnswer, LockChange, LockEnding, LockEntry, LockEntryKind,

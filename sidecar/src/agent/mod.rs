@@ -28,6 +28,7 @@ pub(crate) mod required_app;
 mod sockets;
 pub(crate) mod state_file;
 mod storage;
+pub(crate) mod stored_ledgers;
 mod streams;
 mod trigger;
 mod user_names;

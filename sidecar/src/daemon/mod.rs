@@ -21,6 +21,7 @@ pub use member::{Member, MemberBuilder, MemberError};
 use crate::access::Rules;
 use crate::agent::departure::DepartureFile;
 use crate::agent::state_file::Location;
+use crate::agent::stored_ledgers::LedgerFile;
 use crate::agent::{
     self, AgentError, AppWait, End, EventLog, EventLoop, Handle, Listeners, Reactor, SavedServices,
     Signal, Sockets, Store, TagState, TagStore, notify, process, report, required_app, system,
@@ -202,6 +203,11 @@ async fn run_instance(
     if let Some(instance) = departure.as_ref().and_then(DepartureFile::read) {
         node.report_departure(instance, clock.now());
     }
+    let ledger_file = data_dir.map(LedgerFile::new);
+    if let Some(file) = &ledger_file {
+        file.restore(&mut node, clock.now())
+            .map_err(system("restore the ledgers"))?;
+    }
     agent::announce(&node, &sockets, &socket);
     if let Some(http) = &http {
         announce_http(http);
@@ -268,7 +274,13 @@ async fn run_instance(
         log,
         key_manager,
     )?;
+    ledger_file.iter().for_each(LedgerFile::remove);
     let result = running.run(missed, early).await;
+    if let Some(file) = ledger_file
+        && let Some(ledgers) = handle.read(Node::lock_ledgers_to_store)
+    {
+        file.store(ledgers).await;
+    }
     if matches!(result, Ok(End::Left)) {
         handle.record_own_leave();
         if let Some(file) = departure {

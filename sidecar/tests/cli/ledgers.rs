@@ -208,3 +208,26 @@ fn a_command_of_an_earlier_holder_cannot_write_the_ledger_of_the_endpoint() {
         assert!(printed.contains("that has ended"), "{printed}");
     }
 }
+
+#[test]
+fn the_ledger_of_a_lock_survives_a_restart_of_the_only_agent_unless_its_file_is_damaged() {
+    let dir = TestDir::new();
+    let data_dir = dir.join("n1");
+    let mut agent = Agent::start_with(&dir, "n1", &["--data-dir", &data_dir, SHORT_TOLERANCE]);
+    let file = std::path::Path::new(&data_dir).join("ledgers");
+    let holding = |agent: &Agent, script| wrapped(agent, &["lock", "master"], script);
+    holding(&agent, r#"echo job 1 | "$0" ledger put --lock"#);
+    agent.restart();
+    assert_eq!(holding(&agent, r#""$0" ledger get --lock"#), "job 1\n");
+    assert!(!file.exists());
+
+    agent.stop();
+    let mut bytes = std::fs::read(&file).expect("it is stored");
+    let at = bytes.len() - 10;
+    bytes[at] ^= 1;
+    std::fs::write(&file, bytes).expect("it is writable");
+    agent.start_again();
+    let refusal = holding(&agent, r#"! "$0" ledger get --lock 2>&1"#);
+    assert!(refusal.contains("is lost"), "{refusal}");
+    assert!(file.with_extension("damaged").exists());
+}

@@ -45,7 +45,7 @@ pub(crate) struct Features {
 struct List(Vec<Box<dyn Feature>>);
 
 impl Features {
-    pub(crate) fn new(instance: Instance) -> Features {
+    pub(crate) fn new(instance: Instance, now: Time) -> Features {
         Features {
             calls: Calls::new(instance),
             list: List(vec![
@@ -56,7 +56,7 @@ impl Features {
                 Box::new(Latency::default()),
                 Box::new(RecordsExchange::default()),
                 Box::new(table_copies::TableCopies::default()),
-                Box::new(ledgers::LockLedgers::new()),
+                Box::new(ledgers::LockLedgers::new(now)),
             ]),
             pending: BTreeMap::new(),
             handover: BTreeSet::new(),

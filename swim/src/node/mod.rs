@@ -241,7 +241,7 @@ impl Node {
             replica: Replica::new(&memory, now),
             agenda: Agenda::default(),
             replication: Replication::default(),
-            features: Features::new(identity.instance),
+            features: Features::new(identity.instance, now),
             plaintext: Vec::new(),
             caught_up: Time::ZERO,
             settings: config,

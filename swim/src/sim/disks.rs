@@ -35,6 +35,8 @@ pub(super) struct Disks {
 struct Disk {
     key: Option<VoterKey>,
     stored: BTreeMap<Vec<u8>, Vec<u8>>,
+    /// The agent's file `ledgers`.
+    ledgers: Option<Vec<u8>>,
     /// Whether all writes fail.
     full: bool,
     /// A process that had a failed write. Its later writes fail too, or they would leave a gap,
@@ -66,6 +68,8 @@ fn new_key(number: u64) -> VoterKey {
 pub struct DiskImage {
     key: Option<VoterKey>,
     stored: BTreeMap<Vec<u8>, Vec<u8>>,
+    /// The agent's file `ledgers`.
+    ledgers: Option<Vec<u8>>,
 }
 
 impl Launch {
@@ -87,18 +91,24 @@ impl Cluster {
         DiskImage {
             key: disk.key.clone(),
             stored: disk.stored.clone(),
+            ledgers: disk.ledgers.clone(),
         }
     }
 
     /// Replaces the data directory that a process will start with. If no member runs, the checks
     /// of the agreement begin again, because decisions may be forgotten now.
     pub fn restore_disk(&mut self, of: &Launch, image: &DiskImage) {
-        let DiskImage { key, stored } = image.clone();
+        let DiskImage {
+            key,
+            stored,
+            ledgers,
+        } = image.clone();
         self.disks.disks.insert(
             of.disk(),
             Disk {
                 key,
                 stored,
+                ledgers,
                 ..Disk::default()
             },
         );
@@ -233,9 +243,25 @@ impl Cluster {
             }
         }
     }
+
+    /// Does what an agent with a working data directory does before it exits.
+    pub(super) fn store_ledgers(&mut self, pid: Pid) {
+        let process = self.process(pid);
+        if process.has_data_dir {
+            let (name, ledgers) = (process.launch.disk(), process.node.lock_ledgers_to_store());
+            let disk = self.disks.disks.entry(name).or_default();
+            if !disk.full && !disk.hangs {
+                disk.ledgers = ledgers;
+            }
+        }
+    }
 }
 
 impl Disks {
+    pub(super) fn take_ledgers(&mut self, name: &str) -> Option<Vec<u8>> {
+        self.disks.get_mut(name)?.ledgers.take()
+    }
+
     /// Whether a member's disk, if it has one, accepts writes at normal speed.
     pub(super) fn is_healthy(&self, name: &str) -> bool {
         let disk = self.disks.get(name);

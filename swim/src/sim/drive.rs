@@ -559,6 +559,7 @@ impl Cluster {
                 self.trace
                     .note(now, pid, "stopped", b"", || format!("{stop:?}"));
                 let restarts = stop == Stop::NameFree;
+                self.store_ledgers(pid);
                 self.end(pid, Condition::Stopped(stop, now));
                 if restarts {
                     let pid = self.restart(pid);

@@ -266,6 +266,7 @@ pub(super) struct Process {
     pub(super) watch: Watch,
     /// A second node with the same state, for a snapshot.
     pub(super) twin: Option<Box<Node>>,
+    pub(super) has_data_dir: bool,
 }
 
 impl Process {
@@ -302,6 +303,7 @@ impl Process {
             stopwatch: None,
             traffic: Traffic::default(),
             twin: None,
+            has_data_dir: false,
         }
     }
 

@@ -61,7 +61,12 @@ fn next_news(cluster: &mut Cluster, pid: Pid, lock: LockId, limit_ms: u64) -> Op
 }
 
 /// Waits until the lock is held, and returns its token.
-fn until_held(cluster: &mut Cluster, pid: Pid, lock: LockId, limit_ms: u64) -> Option<Token> {
+pub(crate) fn until_held(
+    cluster: &mut Cluster,
+    pid: Pid,
+    lock: LockId,
+    limit_ms: u64,
+) -> Option<Token> {
     let end = cluster.now() + ms(limit_ms);
     while cluster.now() < end {
         for (.., news) in cluster.take_lock_news(pid) {
@@ -81,7 +86,7 @@ fn until_held(cluster: &mut Cluster, pid: Pid, lock: LockId, limit_ms: u64) -> O
 }
 
 /// Advances the time while all programs read their notifications. Returns the lost locks.
-fn read_for(cluster: &mut Cluster, pids: &[Pid], millis: u64) -> Vec<(Pid, LostCause)> {
+pub(crate) fn read_for(cluster: &mut Cluster, pids: &[Pid], millis: u64) -> Vec<(Pid, LostCause)> {
     let mut lost = Vec::new();
     for _ in 0..millis / 10 {
         cluster.run_for(ms(10));

@@ -1,7 +1,7 @@
 //! The cluster keeps as many working voters as its members allow.
 
-use muster_swim::sim::{Cluster, Keeping, Pid};
-use muster_swim::{EventKind, Lifecycle, Lineage, Name};
+use muster_swim::sim::{Cluster, Condition, Keeping, Pid};
+use muster_swim::{EventKind, Lifecycle, Lineage, Name, Stop};
 
 use crate::support::*;
 use crate::verdicts::{agreed, coordinator, voters};
@@ -84,7 +84,16 @@ impl SlotWatch {
                 let processes = cluster
                     .processes()
                     .filter(|pid| cluster.launched(*pid).name == *name);
-                processes.last().is_some_and(|pid| has_left(&pid))
+                // A change that was proposed during a stop may need the vote of the next instance.
+                let has_just_stopped = |pid| match cluster.condition(pid) {
+                    Condition::Stopped(Stop::Left, at) => cluster.now().since(*at) < secs(3),
+                    Condition::Stopped(..)
+                    | Condition::Running
+                    | Condition::Paused
+                    | Condition::Crashed => false,
+                };
+                let all = Vec::from_iter(processes);
+                all.last().is_some_and(has_left) || all.into_iter().any(has_just_stopped)
             };
             assert!(
                 leavers > self.leavers || before.iter().any(is_stopping),

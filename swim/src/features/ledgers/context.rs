@@ -8,7 +8,7 @@ use super::{Holder, LedgerId};
 use crate::agreement::Attendance;
 use crate::features::feature::FeatureContext;
 use crate::history::RosterEntry;
-use crate::members::{Instance, Name};
+use crate::members::{Instance, Name, Status};
 
 impl FeatureContext<'_> {
     /// This member's current instance.
@@ -27,6 +27,24 @@ impl FeatureContext<'_> {
 
     pub(super) fn is_in_view(&self, holder: &Holder) -> bool {
         self.instance_of(&holder.name) == Some(holder.instance)
+    }
+
+    /// Whether this instance has neither left nor become unreachable, as far as gossip shows.
+    pub(super) fn is_running(&self, holder: &Holder) -> bool {
+        let member = self.members.get(holder.name.as_str());
+        member.is_some_and(|member| {
+            let held = &member.statement;
+            held.status.is_present() && held.record.instance == holder.instance
+        })
+    }
+
+    /// Whether this instance has sent its leave message.
+    pub(super) fn has_left(&self, holder: &Holder) -> bool {
+        let member = self.members.get(holder.name.as_str());
+        member.is_some_and(|member| {
+            let held = &member.statement;
+            held.status == Status::Left && held.record.instance == holder.instance
+        })
     }
 
     /// Whether a verdict has removed the instance that wrote a ledger.

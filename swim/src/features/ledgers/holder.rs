@@ -35,7 +35,7 @@ pub(super) enum Content {
 #[derive(Debug)]
 pub(super) struct Copy {
     pub(super) version: u64,
-    copies: u8,
+    pub(super) copies: u8,
     holders: BTreeSet<Holder>,
     pub(super) body: Vec<u8>,
 }
@@ -114,7 +114,9 @@ impl Ledgers {
         needs_room: bool,
         cx: &mut FeatureContext<'_>,
     ) -> Result<(), Refusal> {
-        if self.is_leaving {
+        // A write cannot complete without this holder, for as long as that is in the view.
+        let is_write = !keep.is_over && self.held.get(&keep.id).is_some_and(Held::is_open_copy);
+        if self.is_leaving() && !is_write {
             return Err(Refusal::Leaving);
         }
         // The copy is meant for an earlier instance of this member, whose copies ended with it.
@@ -167,6 +169,20 @@ impl Ledgers {
         Ok(())
     }
 
+    /// Holds a final version that this member has had before, so it needs no room.
+    pub(super) fn insert_closed(&mut self, keep: Keep, now: Time) {
+        self.held_bytes += keep.body.len();
+        let content = Content::Copy(Copy {
+            version: keep.version,
+            copies: keep.copies,
+            holders: keep.holders.into_iter().collect(),
+            body: keep.body,
+        });
+        let closed_at = Some(now);
+        let replaced = self.held.insert(keep.id, Held { content, closed_at });
+        self.held_bytes -= replaced.map_or(0, |held| held.bytes());
+    }
+
     /// Checks that there is room for a new copy. Existing copies may grow regardless.
     fn check_capacity(&self, id: &LedgerId, body: &[u8]) -> Result<(), Refusal> {
         let is_full = self.held.len() >= limits::LEDGERS_HELD
@@ -181,7 +197,7 @@ impl Ledgers {
                 && is_copy
                 && held.closed_at.is_some()
         });
-        if same.count() >= limits::LEDGERS_LEFT {
+        if !self.is_of_locks && same.count() >= limits::LEDGERS_LEFT {
             return Err(Refusal::TooMany);
         }
         Ok(())
@@ -282,8 +298,11 @@ impl Ledgers {
     }
 
     /// Forwards the orphaned ledgers that have too few copies. The nearest remaining holder does
-    /// this, and so does any holder that is leaving.
+    /// this.
     pub(super) fn refill(&mut self, cx: &mut FeatureContext<'_>) {
+        if self.is_leaving() {
+            return;
+        }
         let me = cx.myself();
         let mut others: BTreeMap<Name, Vec<Holder>> = BTreeMap::new();
         let mut wanted = Vec::new();
@@ -294,12 +313,11 @@ impl Ledgers {
             if held.closed_at.is_none() || self.refills.len() + wanted.len() >= MAX_REFILLS {
                 continue;
             }
-            let stay =
-                |holder: &&Holder| cx.is_in_view(holder) && !(self.is_leaving && **holder == me);
+            let stay = |holder: &&Holder| cx.is_in_view(holder);
             let stay: Vec<&Holder> = copy.holders.iter().filter(stay).collect();
             let mut ranked = stay.iter().map(|holder| distance(&id.member, &holder.name));
             let mine = distance(&id.member, &me.name);
-            let is_first = self.is_leaving || ranked.all(|rank| rank >= mine);
+            let is_first = ranked.all(|rank| rank >= mine);
             if stay.len() >= usize::from(copy.copies) || !is_first || self.refills.contains(id) {
                 continue;
             }
@@ -358,19 +376,6 @@ impl Ledgers {
         self.refill(cx);
     }
 
-    /// Starts handing this member's copies to others, before it leaves.
-    pub(crate) fn begin_leaving(&mut self, cx: &mut FeatureContext<'_>) {
-        self.is_leaving = true;
-        self.refill(cx);
-    }
-
-    /// Whether a leaving member should still wait for its handovers or reservations.
-    pub(crate) fn is_handing_over(&self, now: Time) -> bool {
-        // Copies are sent only after the coordinator has confirmed this member's view.
-        let is_busy = !self.refills.is_empty() || self.confirming.is_some();
-        (self.is_leaving && is_busy) || self.is_reserving(now)
-    }
-
     /// The number of copies that this member holds.
     #[cfg(feature = "sim")]
     pub(crate) fn held(&self) -> usize {
@@ -387,11 +392,10 @@ impl Ledgers {
 
     /// Expires the ledgers that were orphaned long ago.
     pub(super) fn sweep(&mut self, cx: &mut FeatureContext<'_>) {
-        let is_old =
-            |since: Time| !self.keeps_orphans && cx.now.since(since) >= limits::LEDGER_KEPT;
+        let is_old = |since: Time| !self.is_of_locks && cx.now.since(since) >= limits::LEDGER_KEPT;
         for (id, held) in &mut self.held {
-            // A verdict may have been missed.
-            if !cx.is_in_view(&id.writer()) {
+            // A verdict may have been missed. So may the admission of a writer that is running.
+            if !cx.is_in_view(&id.writer()) && !cx.is_running(&id.writer()) {
                 held.closed_at.get_or_insert(cx.now);
             }
         }
@@ -413,13 +417,17 @@ fn outcome(result: Result<(), Refusal>) -> Response {
 }
 
 impl Copy {
+    pub(super) fn holders(&self) -> Vec<Holder> {
+        self.holders.iter().cloned().collect()
+    }
+
     /// The copy of an orphaned ledger, as a message.
     pub(super) fn to_keep(&self, id: &LedgerId) -> Keep {
         Keep {
             id: id.clone(),
             version: self.version,
             copies: self.copies,
-            holders: self.holders.iter().cloned().collect(),
+            holders: self.holders(),
             is_over: true,
             body: self.body.clone(),
         }
@@ -429,6 +437,10 @@ impl Copy {
 impl Held {
     pub(super) fn is_over(&self) -> bool {
         self.closed_at.is_some()
+    }
+
+    pub(super) fn is_open_copy(&self) -> bool {
+        matches!(self.content, Content::Copy(_)) && !self.is_over()
     }
 
     fn bytes(&self) -> usize {

@@ -50,7 +50,8 @@ pub(super) enum Request {
         ids: Vec<LedgerId>,
         by: Holder,
     },
-    /// Accept no more writes of this ledger, and return it. Its lock has a later holder.
+    /// Accept no more writes of this ledger, and return it. Its lock has a later holder, or its
+    /// writer is stopping.
     Close { id: LedgerId },
     /// The lock has another ledger, or none. Until this comes from the writer, or the writer has
     /// ended, a copy stays closed in order to refuse its writes.

@@ -4,12 +4,14 @@
 //! [`Ledgers`] has three parts. The writer replicates this member's ledgers before it acknowledges
 //! a write. The holder stores copies for other members, and forwards them when other holders fail.
 //! The search finds the ledgers of an instance. They communicate through calls between members.
+//! `handover` passes on what a stopping member has.
 //!
 //! An app keeps its ledger when its agent restarts: `resume` is the writer's side of that, and
 //! `reservations` the holder's. `of_locks` passes a ledger from one holder of a lock to the next.
 
 mod app_id;
 mod context;
+mod handover;
 mod holder;
 mod message;
 mod of_locks;
@@ -35,6 +37,7 @@ use crate::members::{Attachment, Instance, Name, Record};
 use crate::runtime::{Change, Deadline, Sender, Topic};
 use crate::wire::stats::Stats;
 use app_id::AppIds;
+use handover::Handover;
 use holder::Held;
 use message::{Request, Response};
 use outbox::Outgoing;
@@ -45,7 +48,7 @@ use writer::Own;
 
 pub use app_id::AppId;
 pub(crate) use of_locks::LockLedgers;
-pub use of_locks::{LockLedgerError, LockLedgerRequest};
+pub use of_locks::{LockLedgerError, LockLedgerRequest, StoredLedgersError};
 pub use resume::LedgerHistory;
 #[cfg(test)]
 pub(crate) use tests::samples;
@@ -311,6 +314,10 @@ enum CallPurpose {
     Witness,
     /// Store a copy of an orphaned ledger, to replace a holder that is gone.
     Refill { id: LedgerId },
+    /// Take over a ledger from this member, which is leaving.
+    Handover { id: LedgerId },
+    /// Show this member, which is leaving, that the writer of its copies still runs.
+    CheckWriter,
     /// Answer a search at the given step.
     Search(LedgerTicket, u32),
     /// Answer this request from the outbox.
@@ -405,10 +412,12 @@ pub(crate) struct Ledgers {
     last_end: Time,
     /// How many have ended. Those of one cut have the same time.
     ends: u64,
-    /// This member is leaving: it accepts no more copies, and hands over those that it holds.
-    is_leaving: bool,
-    /// Orphaned ledgers do not expire.
-    keeps_orphans: bool,
+    /// Until then, a lock's ledger may be on the disk of an agent that restarts with this one.
+    awaits_restarts_until: Time,
+    /// Set once this member is leaving.
+    handover: Option<Handover>,
+    /// The agreed table says which ledgers count, so no taker deletes them, and none expires.
+    is_of_locks: bool,
     timers: Timers<Timer>,
     answers: VecDeque<(LedgerTicket, Result<LedgerAnswer, LedgerError>)>,
 }
@@ -435,6 +444,7 @@ impl Feature for Ledgers {
             Some(request) => self.respond(request, cx),
             None => Response::Refused(message::Refusal::None),
         };
+        self.hand_over(cx);
         Some(message::encode(&response))
     }
 
@@ -457,7 +467,7 @@ impl Feature for Ledgers {
             Change::NewInstance => self.handle_new_instance(cx),
             Change::HostsGone(_) => {}
             Change::AppGone(attachment) => self.handle_app_gone(*attachment, cx),
-            Change::Stopping { .. } => self.begin_leaving(cx),
+            Change::Stopping { .. } => self.begin_handover(cx),
             Change::MemberUp
             | Change::Coordinator
             | Change::Resigned(_)
@@ -550,12 +560,15 @@ impl Ledgers {
             CallPurpose::Write { id, version } => self.on_written(&id, version, &to, result, cx),
             CallPurpose::Witness => {}
             CallPurpose::Refill { id } => self.on_refilled(&id, to, result, cx),
+            CallPurpose::CheckWriter => self.on_writer_checked(to, outcome),
+            CallPurpose::Handover { id } => self.on_handed_over(&id, to, result),
             CallPurpose::Search(ticket, step_number) => {
                 self.on_searched((ticket, step_number), &to, result, cx)
             }
             CallPurpose::Outbox(number) => self.on_delivered(number, result, cx.now),
         }
         self.advance_restarts(cx);
+        self.hand_over(cx);
     }
 
     /// Handles a membership change. `gone` is an instance that has ended.
@@ -570,7 +583,11 @@ impl Ledgers {
             self.ended.insert(name.clone(), (instance, cx.now));
             (self.last_end, self.ends) = (cx.now, self.ends + 1);
             self.avoided.remove(name);
-            self.close_instance(name, instance, cx.now);
+            // A leaving member keeps its copies beyond its own verdict. The writer may have
+            // continued without it since, so they must not pass for the last version.
+            if cx.is_in_view(&cx.myself()) {
+                self.close_instance(name, instance, cx.now);
+            }
         }
         self.advance(cx);
     }
@@ -604,6 +621,7 @@ impl Ledgers {
         }
         self.refill(cx);
         self.advance_restarts(cx);
+        self.hand_over(cx);
         let searches: Vec<LedgerTicket> = self.searches.keys().copied().collect();
         for ticket in searches {
             self.advance_search(ticket, cx);

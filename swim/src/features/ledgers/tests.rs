@@ -130,15 +130,24 @@ pub(crate) fn samples() -> Vec<(String, String, Vec<u8>)> {
         samples.push((file, format!("about ledgers: {shown}"), encode(&response)));
         next = response_after(&response);
     }
+    let about = "the file `ledgers` in a data directory, with one ledger".to_owned();
+    samples.push((
+        "file".to_owned(),
+        about,
+        super::of_locks::stored_sample(keep(2)),
+    ));
     samples
 }
 
 #[test]
 fn truncated_and_oversized_messages_are_rejected() {
     for (file, _, bytes) in samples() {
-        let is_one = |bytes: &[u8]| match file.starts_with("ask") {
-            true => decode::<Request>(bytes).is_some(),
-            false => decode::<Response>(bytes).is_some(),
+        let is_one = |bytes: &[u8]| match file.split('-').next() {
+            Some("ask") => decode::<Request>(bytes).is_some(),
+            Some("answer") => decode::<Response>(bytes).is_some(),
+            _ => super::LockLedgers::new(Time::ZERO)
+                .restore(bytes, Time::ZERO)
+                .is_ok(),
         };
         assert!(is_one(&bytes), "{file}");
         assert!(

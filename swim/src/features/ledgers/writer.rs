@@ -30,7 +30,7 @@ pub(super) struct Own {
     pub(super) version: u64,
     pub(super) body: Vec<u8>,
     /// The requested number of copies.
-    copies: usize,
+    pub(super) copies: usize,
     /// All members that may have some version of it.
     pub(super) holders: BTreeMap<Name, HolderState>,
     has_witnesses: bool,
@@ -162,7 +162,7 @@ impl Ledgers {
     }
 
     pub(super) fn check_running(&self, cx: &FeatureContext<'_>) -> Result<(), LedgerError> {
-        (cx.local.lifecycle.stays() && !self.is_leaving)
+        (cx.local.lifecycle.stays() && !self.is_leaving())
             .then_some(())
             .ok_or(LedgerError::Stopped)
     }
@@ -175,6 +175,7 @@ impl Ledgers {
         ticket: Option<LedgerTicket>,
         cx: &mut FeatureContext<'_>,
     ) -> Result<LedgerTicket, LedgerError> {
+        self.check_running(cx)?;
         self.check_room(id)?;
         let version = self.next();
         let ticket = ticket.unwrap_or(LedgerTicket(version));

@@ -2,7 +2,9 @@
 
 use crate::base::{Time, Token};
 use crate::features::feature::Feature;
-use crate::features::ledgers::{LedgerTicket, LockLedgerError, LockLedgerRequest, LockLedgers};
+use crate::features::ledgers::{
+    LedgerTicket, LockLedgerError, LockLedgerRequest, LockLedgers, StoredLedgersError,
+};
 use crate::features::locks::Locks;
 use crate::members::Name;
 use crate::node::Node;
@@ -46,6 +48,38 @@ impl Node {
         self.features
             .get_mut::<LockLedgers>()
             .poll_answer(holds, &mut self.shared.stats)
+    }
+
+    /// The ledgers of locks that this member's next run needs, if there are any. Call it only when
+    /// this node will get no further input, because a later write would outdate the result. See the
+    /// example of [`Node::restore_lock_ledgers`].
+    #[must_use]
+    pub fn lock_ledgers_to_store(&self) -> Option<Vec<u8>> {
+        let ledgers = self.features.get::<LockLedgers>();
+        ledgers.to_store(self.replica.lineage())
+    }
+
+    /// Takes the result of [`Node::lock_ledgers_to_store`] from this member's last run. Call it
+    /// before the node joins. Then delete the stored bytes, or a snapshot of the disk could bring
+    /// back an old version.
+    ///
+    /// ```
+    /// # use muster_swim::doctest::*;
+    /// # let (previous, now) = founder()?;
+    /// # let mut node = member("anna", "10.0.0.1:7946")?;
+    /// if let Some(stored) = previous.lock_ledgers_to_store() {
+    ///     node.restore_lock_ledgers(&stored, now)?;
+    /// }
+    /// assert!(node.restore_lock_ledgers(b"damaged", now).is_err());
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn restore_lock_ledgers(
+        &mut self,
+        stored: &[u8],
+        now: Time,
+    ) -> Result<(), StoredLedgersError> {
+        self.enter(now);
+        self.features.get_mut::<LockLedgers>().restore(stored, now)
     }
 
     fn has_lease(&self, lock: &Name, token: Token) -> bool {

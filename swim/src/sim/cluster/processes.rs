@@ -57,6 +57,8 @@ impl Cluster {
         let departure = self
             .uncommitted_departure(&launch)
             .filter(|_| !memory.stored.is_empty());
+        let has_data_dir = keeping == Keeping::Disk;
+        let ledgers = has_data_dir.then(|| self.disks.take_ledgers(&launch.disk()));
         let node = || {
             let (settings, identity) = (settings.clone(), identity.clone());
             let mut node = Node::with_settings(settings, identity, memory.clone(), seed, read)
@@ -64,6 +66,10 @@ impl Cluster {
             node.set_keys(launch.keys.clone(), launch.plaintext, read);
             if let Some(instance) = departure {
                 node.report_departure(instance, read);
+            }
+            if let Some(Some(stored)) = &ledgers {
+                node.restore_lock_ledgers(stored, read)
+                    .expect("a node has stored them");
             }
             node.share(self.records.clone(), self.rosters.clone());
             node.reserve(self.options.expected);
@@ -82,7 +88,11 @@ impl Cluster {
         self.key_groups.on_instance(pid, &launch.name, instance);
         let seeds = launch.seeds.clone();
         let process = Process::new(pid, launch, node, clock);
-        self.processes.push(Process { twin, ..process });
+        self.processes.push(Process {
+            twin,
+            has_data_dir,
+            ..process
+        });
         self.join(pid, &seeds);
         pid
     }

@@ -203,3 +203,98 @@ fn a_downgrade_keeps_the_ledgers_of_locks() {
     cluster.run_for(secs(10));
     assert_eq!(turn(&mut cluster, pids[1], Read), Ok("1".into()));
 }
+
+fn stop_all(cluster: &mut Cluster, pids: &[Pid]) {
+    pids.iter().for_each(|pid| cluster.leave(*pid));
+    must(cluster, secs(6), "they exit", |cluster| {
+        pids.iter().all(|pid| !cluster.up().contains(pid))
+    });
+}
+
+fn start_all(cluster: &mut Cluster, pids: &mut [Pid]) {
+    pids.iter_mut().for_each(|pid| *pid = cluster.restart(*pid));
+    must(cluster, secs(60), "one view", Cluster::is_unanimous);
+}
+
+#[test]
+fn the_ledger_survives_restarts_of_all_agents_and_leaves_no_old_copies() {
+    for count in [1, 2, 5] {
+        let (mut cluster, mut pids) = formed(1, count);
+        for round in 0..20 {
+            let body = round.to_string();
+            assert_eq!(turn(&mut cluster, pids[round % count], write(&body)), EMPTY);
+            for _ in 0..=round % 2 {
+                stop_all(&mut cluster, &pids);
+                start_all(&mut cluster, &mut pids);
+            }
+            assert_eq!(turn(&mut cluster, pids[0], Read), Ok(body.into()));
+        }
+        cluster.run_for(secs(15));
+        assert_eq!(stored(&cluster), count.min(3));
+    }
+}
+
+#[test]
+fn a_stored_ledger_is_not_read_after_a_later_one_is_lost() {
+    let (mut cluster, mut pids) = formed(1, 5);
+    assert_eq!(turn(&mut cluster, pids[4], write("old")), EMPTY);
+    stop_all(&mut cluster, &pids[4..]);
+    assert_eq!(turn(&mut cluster, pids[1], write("new")), EMPTY);
+    power_failure(&mut cluster, &mut pids[..4], secs(1));
+    start_all(&mut cluster, &mut pids[4..]);
+    assert_eq!(turn(&mut cluster, pids[4], Read), Err(Lost));
+}
+
+#[test]
+fn a_stopping_holder_does_not_store_a_copy_that_its_writer_can_outdate() {
+    let (mut cluster, mut pids) = formed(1, 3);
+    let (_, token) = hold(&mut cluster, pids[0]);
+    assert_eq!(ask(&mut cluster, pids[0], token, write("old")), EMPTY);
+    cluster.leave(pids[2]);
+    read_for(&mut cluster, &pids[..1], 1_000);
+    assert_eq!(ask(&mut cluster, pids[0], token, write("new")), EMPTY);
+    power_failure(&mut cluster, &mut pids[..2], secs(1));
+    start_all(&mut cluster, &mut pids[2..]);
+    assert_eq!(turn(&mut cluster, pids[2], Read), Err(Lost));
+}
+
+#[test]
+fn a_snapshot_of_a_running_agent_has_no_ledger() {
+    let (mut cluster, mut pids) = formed(1, 1);
+    assert_eq!(turn(&mut cluster, pids[0], write("old")), EMPTY);
+    stop_all(&mut cluster, &pids);
+    start_all(&mut cluster, &mut pids);
+    let snapshot = cluster.copy_disk(pids[0]);
+    assert_eq!(turn(&mut cluster, pids[0], write("new")), EMPTY);
+    stop_all(&mut cluster, &pids);
+    cluster.restore_disk(&cluster.launched(pids[0]).clone(), &snapshot);
+    start_all(&mut cluster, &mut pids);
+    assert_eq!(turn(&mut cluster, pids[0], Read), Err(Lost));
+}
+
+#[test]
+fn a_reader_waits_for_an_agent_that_is_back_later_than_its_own() {
+    let (mut cluster, mut pids) = formed(1, 2);
+    let (_, token) = hold(&mut cluster, pids[1]);
+    assert_eq!(ask(&mut cluster, pids[1], token, write("1")), EMPTY);
+    stop_all(&mut cluster, &pids[1..]);
+    power_failure(&mut cluster, &mut pids[..1], secs(1));
+    let name = cluster.launched(pids[1]).name.clone();
+    let silent = muster_swim::LedgerError::Silent(name);
+    assert_eq!(turn(&mut cluster, pids[0], Read), Err(silent.into()));
+    start_all(&mut cluster, &mut pids[1..]);
+    assert_eq!(turn(&mut cluster, pids[0], Read), Ok("1".into()));
+}
+
+#[test]
+fn holders_that_stop_just_after_the_writer_has_lost_power_keep_its_ledger() {
+    let (mut cluster, mut pids) = formed(1, 3);
+    assert_eq!(turn(&mut cluster, pids[2], write("1")), EMPTY);
+    cluster.crash_host(pids[2]);
+    pids[..2].iter().for_each(|pid| cluster.leave(*pid));
+    must(&mut cluster, secs(11), "they exit", |cluster| {
+        cluster.up().is_empty()
+    });
+    start_all(&mut cluster, &mut pids);
+    assert_eq!(turn(&mut cluster, pids[2], Read), Ok("1".into()));
+}

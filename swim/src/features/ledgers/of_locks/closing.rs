@@ -13,7 +13,8 @@ use crate::features::ledgers::search::NEAREST;
 use crate::features::ledgers::{
     Holder, LedgerError, LedgerId, Ledgers, RESPONSE_TIMEOUT, RETRY_DELAY,
 };
-use crate::history::View;
+use crate::history::{Verdict, View};
+use crate::members::Name;
 
 /// The most requests in flight while all members are asked.
 const PARALLEL: usize = 64;
@@ -34,6 +35,8 @@ pub(super) struct Closing {
     without_copy: usize,
     /// When all of them had.
     exhausted: Option<Time>,
+    /// A member that may be about to return with a stored copy.
+    restarting: Option<Name>,
     copy: Option<Keep>,
 }
 
@@ -54,6 +57,7 @@ impl Closing {
             failed: (BTreeSet::new(), since),
             without_copy: 0,
             exhausted: None,
+            restarting: None,
             copy: None,
         }
     }
@@ -94,6 +98,8 @@ impl Closing {
             };
         }
         self.ask(cx);
+        let may_restart = cx.now < store.awaits_restarts_until;
+        self.restarting = may_restart.then(|| stopped_member(cx)).flatten();
         // The last copy may have been handed over meanwhile, by a member that has left since.
         let is_lost =
             self.silent().is_none() && store.confirm(*self.exhausted.get_or_insert(cx.now), cx);
@@ -124,14 +130,26 @@ impl Closing {
         }
     }
 
-    fn silent(&self) -> Option<&Holder> {
-        self.failed.0.iter().chain(self.pending.values()).next()
+    fn silent(&self) -> Option<&Name> {
+        let asked = self.failed.0.iter().chain(self.pending.values()).next();
+        asked
+            .map(|member| &member.name)
+            .or(self.restarting.as_ref())
     }
 
     /// Why it has not finished.
     pub(super) fn obstacle(&self) -> LedgerError {
-        self.silent().map_or(LedgerError::NoQuorum, |of| {
-            LedgerError::Silent(of.name.clone())
-        })
+        let silent = self.silent().cloned();
+        silent.map_or(LedgerError::NoQuorum, LedgerError::Silent)
     }
+}
+
+/// A member that has stopped gracefully, and is expected back.
+fn stopped_member(cx: &FeatureContext<'_>) -> Option<Name> {
+    let roster = cx.agreed.roster()?;
+    let has_left = |name: &&Name| {
+        let removal = roster.removal(name.as_str());
+        removal.is_some_and(|removal| removal.verdict == Verdict::Left)
+    };
+    roster.absent().find(has_left).cloned()
 }

@@ -1,10 +1,11 @@
 //! Deletes the copies that their lock's record does not identify. They remain if a member fails
-//! while it opens a ledger.
+//! while it opens a ledger, or is stopped while another one does.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::id_of;
+use super::stored::Restored;
 use crate::agreement::Ticket;
 use crate::base::{CallOutcome, Time};
 use crate::features::feature::FeatureContext;
@@ -15,9 +16,14 @@ use crate::runtime::Deadline;
 /// The time between two rounds. A ledger that is this old can no longer be waiting for its record.
 const INTERVAL: Duration = Duration::from_secs(3600);
 
+/// The delay before restored ledgers are checked. A request for a record that the agent sent just
+/// before it stopped has expired by then.
+const RESTORED_DELAY: Duration = Duration::from_secs(10);
+
 #[derive(Debug, Default)]
 pub(super) struct Collector {
     next_round: Option<Time>,
+    restored_due: Option<Time>,
     /// The ledgers that existed in the last round.
     seen: BTreeSet<LedgerId>,
     /// Those that this round has yet to check, one at a time.
@@ -32,14 +38,31 @@ impl Collector {
         }
     }
 
+    pub(super) fn check_restored_soon(&mut self, now: Time) {
+        self.restored_due = Some(now + RESTORED_DELAY);
+    }
+
     pub(super) fn next_timer(&self) -> Option<Deadline> {
-        self.next_round.map(|at| Deadline {
+        let due = self.next_round.into_iter().chain(self.restored_due).min();
+        due.map(|at| Deadline {
             at,
             reason: "ledgers",
         })
     }
 
-    pub(super) fn handle_timeout(&mut self, store: &Ledgers, cx: &mut FeatureContext<'_>) {
+    pub(super) fn handle_timeout(
+        &mut self,
+        store: &Ledgers,
+        restored: &Restored,
+        cx: &mut FeatureContext<'_>,
+    ) {
+        if self.restored_due.take_if(|at| *at <= cx.now).is_some() && !restored.is_empty() {
+            self.check_restored_soon(cx.now);
+            if self.pending.is_none() {
+                self.unchecked = restored.ids().cloned().collect();
+                self.check_next(cx);
+            }
+        }
         if self.next_round.take_if(|at| *at <= cx.now).is_some() {
             let present = store.own.keys().chain(store.held.keys()).cloned().collect();
             self.unchecked = self.seen.intersection(&present).cloned().collect();
@@ -56,6 +79,7 @@ impl Collector {
         &mut self,
         outcome: &CallOutcome,
         store: &mut Ledgers,
+        restored: &mut Restored,
         cx: &mut FeatureContext<'_>,
     ) {
         if let Some((_, id)) = self.pending.take()
@@ -63,6 +87,9 @@ impl Collector {
         {
             if record.is_none_or(|record| id_of(&id.name, &record) != id) {
                 store.discard(&id, cx);
+                restored.discard(&id);
+            } else {
+                restored.adopt(&id, store, cx);
             }
             self.check_next(cx);
         }

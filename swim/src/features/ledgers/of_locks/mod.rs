@@ -6,36 +6,46 @@
 mod closing;
 mod garbage;
 mod operation;
+mod stored;
 mod types;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
+use super::message::{Refusal, Request, Response, decode, encode};
 use super::writer::check_size;
 use super::{LedgerError, LedgerId, LedgerTicket, Ledgers};
 use crate::agreement::Ticket;
 use crate::base::{CallOutcome, Time, Timers, Token, limits};
 use crate::features::feature::{Feature, FeatureContext};
 use crate::features::locks::LedgerRecord;
+use crate::history::Lineage;
 use crate::members::{Attachment, Name};
 use crate::runtime::{Change, Deadline, Sender, Topic};
 use crate::wire::stats::Stats;
 use garbage::Collector;
 use operation::{Opened, Operation, Progress};
+use stored::Restored;
 
+pub use stored::StoredLedgersError;
+#[cfg(test)]
+pub(super) use stored::stored_sample;
 pub use types::{LockLedgerError, LockLedgerRequest};
 
 type Answer = Result<Vec<u8>, LockLedgerError>;
 
+/// How much later than this one the other agents of a restart may be back.
+const RESTART_SPREAD: Duration = Duration::from_secs(30);
+
 #[derive(Debug)]
 pub(crate) struct LockLedgers {
     store: Ledgers,
+    restored: Restored,
     opened: Opened,
     /// The operations of each lock, of which only the first runs.
     queues: BTreeMap<Name, VecDeque<Operation>>,
     timers: Timers<Name>,
     collector: Collector,
-    /// Whether the cluster version had an agreed table at the last change.
     answers: VecDeque<(Operation, Answer)>,
 }
 
@@ -50,6 +60,12 @@ impl Feature for LockLedgers {
         body: &[u8],
         cx: &mut FeatureContext<'_>,
     ) -> Option<Vec<u8>> {
+        if !self.restored.is_empty()
+            && let Some(Request::Close { id }) = decode(body)
+            && !self.restored.adopt(&id, &mut self.store, cx)
+        {
+            return Some(encode(&Response::Refused(Refusal::None)));
+        }
         let response = self.store.handle_request(from, body, cx);
         self.follow_store(cx);
         response
@@ -66,7 +82,8 @@ impl Feature for LockLedgers {
             let lock = operation.lock.clone();
             self.advance(&lock, cx);
         } else if self.collector.awaits(ticket) {
-            self.collector.on_response(outcome, &mut self.store, cx);
+            self.collector
+                .on_response(outcome, &mut self.store, &mut self.restored, cx);
         } else {
             let confirmed = self.store.confirmed;
             self.store.handle_response(ticket, outcome, cx);
@@ -101,7 +118,8 @@ impl Feature for LockLedgers {
         if let Some(lock) = self.timers.take_due(cx.now) {
             self.advance(&lock, cx);
         }
-        self.collector.handle_timeout(&self.store, cx);
+        self.collector
+            .handle_timeout(&self.store, &self.restored, cx);
         self.follow_store(cx);
     }
 
@@ -111,18 +129,30 @@ impl Feature for LockLedgers {
 }
 
 impl LockLedgers {
-    pub(crate) fn new() -> LockLedgers {
+    pub(crate) fn new(now: Time) -> LockLedgers {
         LockLedgers {
             store: Ledgers {
-                keeps_orphans: true,
+                is_of_locks: true,
+                awaits_restarts_until: now + RESTART_SPREAD,
                 ..Ledgers::default()
             },
+            restored: Restored::default(),
             opened: Opened::new(),
             queues: BTreeMap::new(),
             timers: Timers::default(),
             collector: Collector::default(),
             answers: VecDeque::new(),
         }
+    }
+
+    pub(crate) fn restore(&mut self, bytes: &[u8], now: Time) -> Result<(), StoredLedgersError> {
+        self.restored = Restored::decode(bytes)?;
+        self.collector.check_restored_soon(now);
+        Ok(())
+    }
+
+    pub(crate) fn to_store(&self, lineage: Option<Lineage>) -> Option<Vec<u8>> {
+        self.restored.encode_with(&self.store, lineage)
     }
 
     /// Queues the request of a local program. `holds` is whether that has a lease for the token.
@@ -187,7 +217,7 @@ impl LockLedgers {
     /// The number of ledgers that this member has written or holds.
     #[cfg(feature = "sim")]
     pub(crate) fn stored(&self) -> usize {
-        self.store.own.len() + self.store.held.len()
+        self.store.own.len() + self.store.held.len() + self.restored.ids().count()
     }
 
     fn running(&mut self, is_it: impl Fn(&Operation) -> bool) -> Option<&mut Operation> {

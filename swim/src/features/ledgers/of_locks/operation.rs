@@ -4,7 +4,7 @@
 //! stores one of its own, and commits the record of that. Later ones only store. A read stores what
 //! it returns, so that is never rolled back.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::closing::{Closing, Found};
 use super::{Answer, LockLedgerError, LockLedgerRequest, id_of};
@@ -12,6 +12,7 @@ use crate::agreement::Ticket;
 use crate::base::{CallOutcome, Time, Token};
 use crate::features::feature::FeatureContext;
 use crate::features::ledgers::message::{Keep, Request};
+use crate::features::ledgers::search::NEAREST;
 use crate::features::ledgers::writer::Own;
 use crate::features::ledgers::{
     Holder, LedgerError, LedgerTicket, Ledgers, NewLedger, RETRY_DELAY, TIMEOUT,
@@ -378,7 +379,14 @@ impl Operation {
         }
         if let Some(old) = self.old.as_ref().filter(|_| self.old != self.new) {
             let id = id_of(&self.lock, old);
-            for to in self.old_holders.drain(..).chain([id.writer()]) {
+            let mut holders = BTreeSet::from_iter(self.old_holders.drain(..));
+            holders.insert(id.writer());
+            // Copies that were handed over or restored do not name each other.
+            if cx.is_over(&id) {
+                holders.extend(cx.others(&id.member).into_iter().take(NEAREST));
+                holders.insert(cx.myself());
+            }
+            for to in holders {
                 store.post(to, Request::Discard { id: id.clone() }, None);
             }
             store.flush_outbox(cx);
