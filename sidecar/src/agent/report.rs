@@ -287,9 +287,18 @@ const REJECTION_LOG_INTERVAL: Duration = Duration::from_secs(60);
 /// Logs rejected traffic from unauthenticated peers. Otherwise only the sender would notice.
 #[derive(Debug, Default)]
 pub(crate) struct RejectionLog {
-    /// The counts at the last warning: messages with an unknown key, and unencrypted messages.
-    seen: [u64; 2],
-    logged: [Option<Time>; 2],
+    /// For messages with an unknown key, and for unencrypted ones.
+    kinds: [Rejections; 2],
+}
+
+#[derive(Debug, Default)]
+struct Rejections {
+    /// The counter after the last message, and at the last warning.
+    counted: u64,
+    reported: u64,
+    /// The sender of the last rejected message. The warning may follow any other message.
+    from: Option<SocketAddr>,
+    logged: Option<Time>,
 }
 
 impl RejectionLog {
@@ -300,16 +309,18 @@ impl RejectionLog {
             "the message is encrypted with a key that this member does not have",
             "the message is not encrypted",
         ];
-        for (kind, why) in why.into_iter().enumerate() {
-            let is_due =
-                self.logged[kind].is_none_or(|logged| logged + REJECTION_LOG_INTERVAL <= now);
-            let new = counted[kind].saturating_sub(self.seen[kind]);
+        for ((kind, counted), why) in self.kinds.iter_mut().zip(counted).zip(why) {
+            if std::mem::replace(&mut kind.counted, counted) < counted {
+                kind.from = from;
+            }
+            let is_due = (kind.logged).is_none_or(|logged| logged + REJECTION_LOG_INTERVAL <= now);
+            let new = counted.saturating_sub(kind.reported);
             if new == 0 || !is_due {
                 continue;
             }
-            (self.seen[kind], self.logged[kind]) = (counted[kind], Some(now));
+            (kind.reported, kind.logged) = (counted, Some(now));
             tracing::warn!(
-                from = from.map(tracing::field::display),
+                from = kind.from.map(tracing::field::display),
                 why,
                 times = new,
                 advice = "if the sender belongs to this cluster, give it the key file of another \
@@ -544,6 +555,30 @@ mod tests {
         assert!(
             line.contains("does not vote") && line.contains("free some disk space"),
             "{line}"
+        );
+    }
+
+    #[test]
+    fn a_summary_of_rejections_names_their_sender_and_not_the_next_one() {
+        let mut log = RejectionLog::default();
+        let lines = written(LevelFilter::INFO, LogFormat::Text, || {
+            for (key, host, seconds) in [(1, 9, 0), (2, 9, 1), (2, 1, 2), (2, 1, 61)] {
+                let dropped = Dropped {
+                    key,
+                    ..Dropped::default()
+                };
+                let from = SocketAddr::from(([10, 0, 0, host], 7946));
+                log.observe(
+                    &dropped,
+                    Some(from),
+                    Time::ZERO + Duration::from_secs(seconds),
+                );
+            }
+        });
+        assert_eq!(lines.len(), 2);
+        assert!(
+            lines.iter().all(|line| line.contains("from=10.0.0.9:")),
+            "{lines:?}"
         );
     }
 
