@@ -1075,8 +1075,8 @@ type Status struct {
 	Quorum string `json:"quorum"`
 	// Present and true if `read_users` or `read_groups` limits read access to the socket.
 	ReadRestricted bool `json:"read_restricted,omitempty"`
-	// The names of the dead members that an operator has removed with `muster remove`, sorted. They
-	// are still listed as `dead`, but are not expected back. Absent if there are none.
+	// The names of the dead members that were ephemeral or removed with `muster remove`, sorted.
+	// They are still listed as `dead`, but are not expected back. Absent if there are none.
 	Removed []string `json:"removed,omitempty"`
 	// Whether this member is a `voter` or `non-voting`.
 	Role string `json:"role"`

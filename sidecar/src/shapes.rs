@@ -200,7 +200,7 @@ fn micros(duration: Duration) -> u64 {
     u64::try_from(duration.as_micros()).unwrap_or(u64::MAX)
 }
 
-/// Whether a member is dead, and an operator has removed it.
+/// Whether a member is dead, and is retired: an operator has removed it, or it was ephemeral.
 pub(crate) fn is_removed(member: &MemberInfo, node: &Node) -> bool {
     member.state == muster_swim::State::Dead && !node.is_missing(member.name.as_str())
 }

@@ -1766,7 +1766,7 @@ export interface Status {
   /** Present and true if `read_users` or `read_groups` limits read access to the socket. */
   read_restricted?: boolean;
   /**
-   * The names of the dead members that an operator has removed with `muster remove`, sorted. They
+   * The names of the dead members that were ephemeral or removed with `muster remove`, sorted. They
    * are still listed as `dead`, but are not expected back. Absent if there are none.
    */
   removed?: Array<string>;

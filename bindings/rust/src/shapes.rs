@@ -390,7 +390,7 @@ pub struct StatusReport<S = Counters> {
     /// texts are for humans.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tolerance_warnings: Vec<String>,
-    /// The names of the dead members that an operator has removed with `muster remove`, sorted.
+    /// The names of the dead members that were ephemeral or removed with `muster remove`, sorted.
     /// They are still listed as `dead`, but are not expected back. Absent if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub removed: Vec<String>,

@@ -109,8 +109,8 @@ spec:
             - { name: MUSTER_KEY_FILE, value: /etc/muster/keys }
             # The number of agents needed to form a cluster: more than half of them, and no more than their total.
             - { name: MUSTER_EXPECT, value: "3" }
-            # A deleted pod never returns, so it hands over its vote before it stops.
-            - { name: MUSTER_LEAVE_ON_TERMINATE, value: "true" }
+            # A pod never returns, so it hands over its vote before it stops, and its death leaves no open problem.
+            - { name: MUSTER_EPHEMERAL, value: "true" }
             - { name: MUSTER_DATA_DIR, value: /var/lib/muster/data }
             # This group may use locks, shards, apps, services, calls and ledgers, but not administer the agent or the cluster.
             - { name: MUSTER_APP_GROUPS, value: "65532" }

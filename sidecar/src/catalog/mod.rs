@@ -262,7 +262,8 @@ impl Snapshot {
                 ending.is_some_and(outages::is_failure),
             )
         };
-        let with_ending = |old: Endpoint| {
+        let with_ending = |mut old: Endpoint| {
+            old.is_unreachable = outages::has_died_with_ephemeral_member(&old, node);
             let ending = outages::ending(&old, node);
             (old, ending)
         };

@@ -66,7 +66,8 @@ impl Snapshot {
             let crash = ending.filter(|ending| is_failure(*ending) && !is_standing_by(endpoint));
             let cause = crash
                 .map(Ending::as_str)
-                .or(is_failed_holder.then_some("holder-failed"))?;
+                .or(is_failed_holder.then_some("holder-failed"))
+                .or(endpoint.is_unreachable.then_some("member-unreachable"))?;
             Some(Outage {
                 endpoint,
                 cause,
@@ -110,6 +111,15 @@ pub(super) fn is_standing_by(endpoint: &Endpoint) -> bool {
         endpoint.state,
         EndpointState::Draining | EndpointState::MemberDraining | EndpointState::NotHolder
     )
+}
+
+/// Such a member is not missing, but a service that has lost its last endpoint with it is down.
+pub(super) fn has_died_with_ephemeral_member(endpoint: &Endpoint, node: &Node) -> bool {
+    let name = endpoint.member.as_str();
+    let is_dead = node
+        .member(name)
+        .is_some_and(|member| member.state == State::Dead);
+    is_dead && node.is_ephemeral(name) && !is_standing_by(endpoint)
 }
 
 /// How the app of an endpoint that has vanished has ended, on a member that stays.

@@ -106,6 +106,7 @@ open_enum! {
         Recovered = "recovered",
         Dismissed = "dismissed",
         Removed = "removed",
+        Retired = "retired",
         Withdrawn = "withdrawn",
     }
 }

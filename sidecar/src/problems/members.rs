@@ -3,6 +3,8 @@
 //! They name only the faulty members. The peers and accusers of a member are healthy, and appear in
 //! `muster explain`.
 
+use std::cmp::Reverse;
+
 use muster_client::shapes::OpenProblem;
 
 use super::{MEMBERS, problem};
@@ -15,7 +17,7 @@ const DESCRIBED: usize = 4;
 /// A member whose loss is below this percentage only waits for its return.
 const RECOVERED: u8 = 10;
 
-/// A member that may have a problem. It has not left, and no operator has removed it.
+/// A member that may have a problem. It has not left, and is not retired.
 pub(crate) struct TroubledMember {
     pub(crate) report: MemberReport,
     /// It was removed, and awaits readmission.
@@ -64,7 +66,14 @@ pub(crate) fn of_members(troubled: &[TroubledMember], now: Millis) -> Vec<OpenPr
         let own = troubled
             .iter()
             .filter(|member| member.trouble() == Some(trouble));
-        let own: Vec<&MemberReport> = own.map(|member| &member.report).collect();
+        let mut own: Vec<&MemberReport> = own.map(|member| &member.report).collect();
+        // Only the first ones are named, and old news must not hide the latest.
+        own.sort_by_cached_key(|report| {
+            let member = &report.member;
+            // An agent dates the deaths before its start alike, but has the view of each verdict.
+            let verdict = (trouble == Trouble::Dead).then_some(member.view);
+            Reverse((verdict, parse_time(&member.since)))
+        });
         let advice = advice(trouble, own.first()?);
         let mut sentence = Sentence::default();
         for (at, report) in own.iter().take(DESCRIBED).enumerate() {

@@ -106,6 +106,15 @@ fn a_half_broken_member_has_one_problem_in_every_state_and_its_peers_have_none()
 }
 
 #[test]
+fn the_latest_death_is_named_before_earlier_ones() {
+    let mut members = Vec::from_iter((0..200).map(|number| troubled(number, "dead", None)));
+    members[150].report.member.view += 1;
+    let problem = &of_members(&members, 12_000)[0];
+    assert!(problem.summary.starts_with("n150 at "), "{problem:?}");
+    assert_eq!(problem.members[0], "n150");
+}
+
+#[test]
 fn a_member_that_has_recovered_is_not_said_to_need_a_repair() {
     let problem = &of_members(&[troubled(3, "degraded", Some(4))], 12_000)[0];
     let end = "lost packets until recently (4% of its new connections fail now)";

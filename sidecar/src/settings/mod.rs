@@ -105,6 +105,8 @@ pub struct Settings {
     pub restart_grace: Duration,
     /// Whether a signal makes this member leave permanently, instead of stopping for a restart.
     pub leave_on_terminate: bool,
+    /// Whether this member never returns under its name. That implies `leave_on_terminate`.
+    pub(crate) ephemeral: bool,
     /// The path of the local socket. `None` means [`default_socket`].
     pub socket: Option<PathBuf>,
     /// The access rules of the local socket.
@@ -417,6 +419,7 @@ impl Settings {
             key_grace: Duration::from_secs(24 * 3600),
             restart_grace: Duration::from_secs(10),
             leave_on_terminate: false,
+            ephemeral: false,
             plaintext: None,
             tags: Tags::default(),
             data_dir: None,
@@ -567,6 +570,7 @@ fn apply<'a>(
             origins.insert(setting.name, given.clone());
         }
     }
+    settings.leave_on_terminate |= settings.ephemeral;
     settings.follow_tolerance(|name| origins.contains_key(name));
     check_ranges(settings, &origins, problems);
     origins

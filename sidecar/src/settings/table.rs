@@ -420,13 +420,22 @@ pub static TABLE: &[Setting] = &[
     Setting {
         name: "leave_on_terminate",
         doc: "On TERM and INT, leave permanently as with `muster leave`: hand over the vote before \
-              stopping. For members that never return under their name, such as the pods of a \
-              Deployment",
+              stopping. `ephemeral` implies this",
         value_name: "true|false",
         form: Form::Switch,
         allowed: Allowed::Words("true or false"),
         take: |s, text| put(&mut s.leave_on_terminate, text.parse().ok()),
         show: |s| s.leave_on_terminate.to_string(),
+    },
+    Setting {
+        name: "ephemeral",
+        doc: "This member never returns under its name, like a spot host or a pod of a Deployment. \
+              It leaves permanently on TERM and INT, and its death leaves no open problem",
+        value_name: "true|false",
+        form: Form::Switch,
+        allowed: Allowed::Words("true or false"),
+        take: |s, text| put(&mut s.ephemeral, text.parse().ok()),
+        show: |s| s.ephemeral.to_string(),
     },
     Setting {
         name: "event_buffer",

@@ -21,6 +21,7 @@ impl Settings {
         let derived = settings.outage_tolerance.min(self.tolerance_of_preset());
         settings.outage_tolerance = self.tolerance.outage.unwrap_or(derived);
         settings.termination_grace = self.tolerance.grace.unwrap_or(settings.termination_grace);
+        settings.ephemeral = self.ephemeral;
         settings
     }
 

@@ -416,3 +416,57 @@ fn a_host_near_the_limit_of_the_dns_listener_is_a_problem() {
     });
     muster_tests::wait_for("its end", printed, || (!is_reported()).then_some(()));
 }
+
+/// A voter, and workers with these flags.
+fn with_workers(dir: &TestDir, names: &[&str], flags: &[&str]) -> (Agent, Vec<Agent>) {
+    let voter = Agent::start(dir, "n1");
+    let join = format!("--join={}", voter.status_field("addr"));
+    let flags = [&["--non-voting", "--restart-grace=0s", &join], flags].concat();
+    let workers = Vec::from_iter(
+        names
+            .iter()
+            .map(|name| Agent::start_with(dir, name, &flags)),
+    );
+    workers.iter().for_each(Agent::wait_until_ready);
+    (voter, workers)
+}
+
+#[test]
+fn a_dead_ephemeral_member_is_an_incident_and_only_its_service_is_a_problem() {
+    let dir = TestDir::new();
+    let (voter, mut workers) = with_workers(&dir, &["spot"], &["--ephemeral"]);
+    let mut attach = workers[0].ask(&["attach", "--name=web", "--port=80", "--check=none"]);
+    let _server = Running::start(attach.args(["--", "sh", "-c", "read line"]));
+    voter.wait_for_endpoints("web passing");
+    workers[0].running.kill();
+    wait_for_metrics(&voter.socket, &["muster_members_removed 1"]);
+    headline_is(&voter, "1 service down");
+    let history = || stdout(&mut voter.ask(&["history"]));
+    wait_for("the incident", history, || {
+        let history = history();
+        (history.contains("spot declared dead") && history.contains("retired")).then_some(())
+    });
+}
+
+#[test]
+fn several_members_are_removed_by_their_names_or_by_the_time_since_their_death() {
+    let dir = TestDir::new();
+    let (voter, mut workers) = with_workers(&dir, &["a", "b", "c", "alive"], &[]);
+    workers[..3]
+        .iter_mut()
+        .for_each(|agent| agent.running.kill());
+    headline_is(&voter, "3 members dead");
+    assert_eq!(stdout(&mut voter.ask(&["remove", "--dead-for=1h"])), "");
+
+    let partly = output(&mut voter.ask(&["remove", "a", "typo", "alive", "b"]));
+    assert_eq!(partly.status.code(), Some(1));
+    assert_eq!(String::from_utf8_lossy(&partly.stderr).lines().count(), 2);
+    headline_is(&voter, "1 member dead");
+
+    let rest = stdout(&mut voter.ask(&["remove", "--dead-for=0s"]));
+    assert!(
+        rest.starts_with("Removed c ") && rest.lines().count() == 1,
+        "{rest}"
+    );
+    headline_is(&voter, "");
+}

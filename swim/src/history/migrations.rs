@@ -86,7 +86,7 @@ impl Roster {
         }
         self.state = state;
         for removal in self.removed.values_mut() {
-            removal.is_dismissed =
+            removal.is_retired =
                 dismissed.get(&ShortName::of(&removal.name)) >= Some(&removal.view);
         }
     }
@@ -95,7 +95,7 @@ impl Roster {
     /// bounds the leases that are still running.
     fn write_notes(&mut self) {
         self.delete_notes();
-        let dismissed = self.removed().filter(|removal| removal.is_dismissed);
+        let dismissed = self.removed().filter(|removal| removal.is_retired);
         let dismissals =
             dismissed.map(|removal| note(&format!("dismissed {}", ShortName::of(&removal.name).0)));
         let timing = self.state.timing.and_then(timing_note);
@@ -109,7 +109,7 @@ impl Roster {
                 view,
                 verdict: Verdict::Left,
                 removals: 0,
-                is_dismissed: false,
+                is_retired: false,
             });
         }
         self.read_notes();

@@ -10,7 +10,7 @@ use super::Epoch;
 use super::cut::{Change, Cut, Leader, Lineage, Verdict, Voter, Voters};
 use super::index::Index;
 use super::migrations::is_note;
-use super::state::{AgreedState, AgreedTiming, DISMISSALS, Version};
+use super::state::{AgreedState, AgreedTiming, RETIREMENTS, ShortName, Version};
 use crate::base::{Fields, View, limits};
 use crate::members::{Instance, Name};
 
@@ -49,10 +49,10 @@ pub(crate) struct Removal {
     /// `Dead` or `Left`.
     pub(crate) verdict: Verdict,
     pub(crate) removals: u8,
-    /// Whether an operator has made this removal, or confirmed it since. It is encoded in a field
-    /// of the roster.
+    /// Whether the member is not expected back (design: Retirement). It is encoded in a field of
+    /// the roster.
     #[serde(skip)]
-    pub(crate) is_dismissed: bool,
+    pub(crate) is_retired: bool,
 }
 
 /// The part of a roster other than its lists of members.
@@ -182,9 +182,9 @@ impl Roster {
             roster.remember(removal);
         }
         roster.state.apply(fields);
-        let bits = fields.get(DISMISSALS).unwrap_or_default();
+        let bits = fields.get(RETIREMENTS).unwrap_or_default();
         for (at, removal) in roster.removed.values_mut().enumerate() {
-            removal.is_dismissed = bits
+            removal.is_retired = bits
                 .get(at / 8)
                 .is_some_and(|byte| byte >> (at % 8) & 1 == 1);
         }
@@ -203,10 +203,10 @@ impl Roster {
         let byte = |eight: &[Removal]| {
             eight
                 .iter()
-                .rfold(0, |byte, of| byte << 1 | u8::from(of.is_dismissed))
+                .rfold(0, |byte, of| byte << 1 | u8::from(of.is_retired))
         };
         let bits = removed.chunks(8).map(byte).collect();
-        (removed, self.state.fields().with(DISMISSALS, Some(&bits)))
+        (removed, self.state.fields().with(RETIREMENTS, Some(&bits)))
     }
 
     /// The members, sorted by name.
@@ -223,9 +223,9 @@ impl Roster {
         self.state.timing
     }
 
-    /// The members that have died or stopped, and that no operator has removed.
+    /// The members that have died or stopped, and are not retired.
     pub(crate) fn absent(&self) -> impl Iterator<Item = &Name> {
-        let is_out = |of: &&Removal| self.entry(of.name.as_str()).is_none() && !of.is_dismissed;
+        let is_out = |of: &&Removal| self.entry(of.name.as_str()).is_none() && !of.is_retired;
         self.removed().filter(is_out).map(|of| &of.name)
     }
 
@@ -334,9 +334,12 @@ impl Roster {
             self.state.silent_voters = 0;
         }
         let before = self.state.version;
-        let dismissed = self.state.apply(&cut.fields);
-        if let Some(removal) = dismissed.and_then(|name| self.removed.get_mut(&name)) {
-            removal.is_dismissed = true;
+        self.state.apply(&cut.fields);
+        let retired = cut.retired();
+        if !retired.is_empty() {
+            for removal in self.removed.values_mut() {
+                removal.is_retired |= retired.contains(&ShortName::of(&removal.name));
+            }
         }
         self.migrate_from(before);
     }
@@ -439,7 +442,7 @@ impl Roster {
             view: self.head.view,
             verdict,
             removals,
-            is_dismissed: false,
+            is_retired: false,
         });
         transitions.push(Transition::Gone(name.clone(), instance, verdict));
     }

@@ -14,17 +14,19 @@ use crate::members::Name;
 const VERSION: Field<Version> = Field::new(1);
 const TIMING: Field<AgreedTiming> = Field::new(2);
 const SILENT_VOTERS: Field<u64> = Field::new(3);
-/// Only in a cut.
-const DISMISSED: Field<Name> = Field::new(4);
+/// Only in a cut: a retired member, in the form that version 8 knows.
+const RETIRED: Field<Name> = Field::new(4);
 /// Only in a roster: a bit for each of its removals.
-pub(super) const DISMISSALS: Field<Vec<u8>> = Field::new(5);
+pub(super) const RETIREMENTS: Field<Vec<u8>> = Field::new(5);
 const RESERVED_SLOTS: Field<ReservedSlots> = Field::new(6);
 const TABLE: Field<Revision> = Field::new(7);
 /// Only in a cut.
 const GONE_HOSTS: Field<Vec<ShortName>> = Field::new(8);
+/// Only in a cut, from version 9 on.
+const MORE_RETIRED: Field<Vec<ShortName>> = Field::new(9);
 
 /// The fields from this number on belong to later releases.
-const FIRST_UNKNOWN: u8 = 9;
+const FIRST_UNKNOWN: u8 = 10;
 
 /// The room that the known fields leave in a roster.
 const UNKNOWN_BYTES: usize = limits::FIELDS_BYTES - 256;
@@ -115,9 +117,9 @@ pub(crate) struct AgreedState {
 }
 
 impl AgreedState {
-    /// Takes the fields of a cut or roster, and returns the member that they dismiss. An unknown
-    /// field is deleted by an empty value, and ignored if there is no room for it.
-    pub(super) fn apply(&mut self, fields: &Fields) -> Option<Name> {
+    /// Takes the fields of a cut or roster. An unknown field is deleted by an empty value, and
+    /// ignored if there is no room for it.
+    pub(super) fn apply(&mut self, fields: &Fields) {
         self.version = fields.get(VERSION).unwrap_or(self.version);
         let timing = fields
             .get(TIMING)
@@ -134,7 +136,6 @@ impl AgreedState {
                 self.unknown = next;
             }
         }
-        fields.get(DISMISSED)
     }
 
     pub(super) fn fields(&self) -> Fields {
@@ -161,20 +162,22 @@ pub(crate) struct StateUpdate {
     pub(crate) silent_voters: Option<u64>,
     pub(crate) reserved_slots: Option<ReservedSlots>,
     pub(crate) table: Option<Revision>,
-    /// An operator has removed this member, so it is not expected back.
-    pub(crate) dismissed: Option<Name>,
+    /// These removed members are not expected back.
+    pub(crate) retired: Vec<Name>,
     /// The hosts of these stopped members are silent, so their endpoints are retained no longer.
     pub(crate) gone_hosts: Option<Vec<ShortName>>,
 }
 
 impl StateUpdate {
     pub(crate) fn fields(&self) -> Fields {
+        let more: Vec<ShortName> = self.retired.iter().skip(1).map(ShortName::of).collect();
         Fields::default()
             .with(VERSION, self.version.as_ref())
             .with(TIMING, self.timing.as_ref())
             .with(SILENT_VOTERS, self.silent_voters.as_ref())
             .with(TABLE, self.table.as_ref())
-            .with(DISMISSED, self.dismissed.as_ref())
+            .with(RETIRED, self.retired.first())
+            .with(MORE_RETIRED, (!more.is_empty()).then_some(&more))
             .with(GONE_HOSTS, self.gone_hosts.as_ref())
             .with(RESERVED_SLOTS, self.reserved_slots.as_ref())
     }
@@ -187,6 +190,12 @@ impl super::Cut {
             fields: update.fields(),
             ..super::Cut::default()
         }
+    }
+
+    pub(super) fn retired(&self) -> Vec<ShortName> {
+        let mut retired = self.fields.get(MORE_RETIRED).unwrap_or_default();
+        retired.extend(self.fields.get(RETIRED).as_ref().map(ShortName::of));
+        retired
     }
 
     pub(crate) fn gone_hosts(&self) -> Option<Vec<ShortName>> {

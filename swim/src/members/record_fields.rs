@@ -14,6 +14,8 @@ const DEPARTURE: Field<Instance> = Field::new(3);
 const STOPPING: Field<bool> = Field::new(4);
 /// The member is degraded (design: Half-broken hosts).
 const LOSS: Field<Loss> = Field::new(5);
+/// The member's death retires it (design: Retirement).
+const EPHEMERAL: Field<bool> = Field::new(6);
 
 /// All fields as their member encoded them, and the values of those that this release knows.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -47,6 +49,10 @@ impl Tags {
 
     pub(crate) fn is_stopping(&self) -> bool {
         self.fields().and_then(|of| of.get(STOPPING)) == Some(true)
+    }
+
+    pub(crate) fn is_ephemeral(&self) -> bool {
+        self.fields().and_then(|fields| fields.get(EPHEMERAL)) == Some(true)
     }
 
     pub(crate) fn with_fields(&self, encoded: Fields) -> Tags {
@@ -95,6 +101,14 @@ impl Tags {
             self.fields()
                 .unwrap_or(&Fields::default())
                 .with(STOPPING, is_stopping.then_some(&true)),
+        )
+    }
+
+    pub(crate) fn with_ephemeral(&self, is_ephemeral: bool) -> Tags {
+        self.with_fields(
+            self.fields()
+                .unwrap_or(&Fields::default())
+                .with(EPHEMERAL, is_ephemeral.then_some(&true)),
         )
     }
 

@@ -21,7 +21,7 @@ use super::addresses::Addresses;
 use super::column::Column;
 use super::digest::{self, Digest};
 use super::order::Order;
-use super::{Name, Statement, Status, precedence};
+use super::{Name, Record, Statement, Status, precedence};
 use crate::base::{Rng, State, Time, View, limits};
 use crate::members::ring::Rings;
 use crate::members::{RoundTrip, Suspicion};
@@ -515,13 +515,20 @@ impl Table {
         rings
     }
 
-    /// A random unreachable member or, if `last` is set, the one that was lost most recently.
-    pub(crate) fn random_lost(&self, last: bool, rng: &mut Rng) -> Option<Name> {
-        if self.lost.len() == 0 {
+    /// A random unreachable member that `is_wanted` or, if `last` is set, the one of those that was
+    /// lost most recently.
+    pub(crate) fn random_lost(
+        &self,
+        last: bool,
+        rng: &mut Rng,
+        is_wanted: impl Fn(&Record) -> bool,
+    ) -> Option<Name> {
+        let mut choice: SmallVec<[u32; 16]> = self.lost.iter().collect();
+        choice.retain(|id| is_wanted(&filled(&self.slots, *id).statement.record));
+        if choice.is_empty() {
             return None;
         }
         let since = |id: &u32| filled(&self.slots, *id).since;
-        let mut choice: SmallVec<[u32; 16]> = self.lost.iter().collect();
         if last {
             let last = choice.iter().map(since).max();
             choice.retain(|id| Some(since(id)) == last);

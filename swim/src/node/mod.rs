@@ -223,6 +223,7 @@ impl Node {
             incarnation: Incarnation::default(),
             tags: identity
                 .tags
+                .with_ephemeral(config.ephemeral)
                 .with_profile(Profile::of(&config, intent).as_ref()),
             voter: memory.id(),
             returns: 0,

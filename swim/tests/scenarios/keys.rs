@@ -724,3 +724,33 @@ fn a_leaked_key_is_replaced_host_by_host_and_a_running_member_is_left_out() {
         jobs.assert_no_harm("after the replacement");
     }
 }
+
+#[test]
+fn a_member_that_joined_after_a_retirement_keeps_no_key_for_the_retired_one() {
+    for is_ephemeral in [false, true] {
+        let (mut cluster, pids) = encrypted(1, 3);
+        let mut settings = muster_swim::ProtocolSettings::default();
+        settings.ephemeral = is_ephemeral;
+        cluster.set_tolerance(settings);
+        let seed = cluster.launched(pids[0]).addr;
+        let add = |cluster: &mut Cluster, at| {
+            let launch = Launch::numbered(at).keys(ring(&[1]), Plaintext::Refuse);
+            let pid = cluster.launch(launch.seed(seed));
+            cluster.run_for(secs(15));
+            pid
+        };
+        let retired = add(&mut cluster, 10);
+        if is_ephemeral {
+            cluster.crash_host(retired);
+        } else {
+            cluster.retire(retired);
+        }
+        cluster.run_for(secs(15));
+        let later = add(&mut cluster, 11);
+        change(&mut cluster, later, KeyChange::Add(key(2)));
+        change(&mut cluster, later, KeyChange::Use(key(2).id()));
+        let ticket = cluster.retire_key(later, key(1).id(), HOUR);
+        assert_eq!(report(&mut cluster, later, ticket).refused, None);
+        assert_eq!(have_key(&cluster, 1), 0);
+    }
+}

@@ -39,6 +39,7 @@ mod preformed;
 mod quorum_events;
 mod releases;
 mod replay;
+mod retirement;
 mod servers;
 mod services;
 mod shards;

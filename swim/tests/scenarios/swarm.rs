@@ -20,6 +20,7 @@ mod services;
 mod shapes;
 mod shards;
 mod tolerated_failures;
+mod turnover;
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -667,6 +668,7 @@ fn swarm(range: std::ops::Range<u64>) {
         operations::run(seed);
         operations::conditions::run(seed);
         tolerated_failures::run(seed);
+        turnover::run(seed);
         crate::half_broken::run(seed);
     }
 }

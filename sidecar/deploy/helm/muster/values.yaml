@@ -54,7 +54,7 @@ outageTolerance: ""
 #   consul_write_from: [127.0.0.0/8]
 # Reserved settings, which are rejected here:
 # - Set through other values: cluster, expect, join, outage_tolerance, dns, dns_domain, dns_ttl.
-# - Set by the chart: name, bind, http, key_file, data_dir, socket, socket_group, app_groups, leave_on_terminate.
+# - Set by the chart: name, bind, http, key_file, data_dir, socket, socket_group, app_groups, ephemeral.
 # - Not supported: config.
 settings:
   log_format: json

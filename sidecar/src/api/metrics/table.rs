@@ -83,7 +83,7 @@ static TABLE: &[Metric] = &[
     ),
     metric!(
         Gauge "muster_members_removed"
-        "Dead members that an operator has removed with `muster remove`; muster_members counts them as dead",
+        "Dead members that were ephemeral, or removed with `muster remove`; muster_members counts them as dead",
         |s| whole(s.removed)
     ),
     metric!(

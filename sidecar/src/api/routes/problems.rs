@@ -14,7 +14,7 @@ use crate::api::problem::{Kind, Problem};
 use crate::api::state::client_limits;
 use crate::api::state::readiness::why_not_ready;
 use crate::problems::TroubledMember;
-use crate::{history, problems, shapes};
+use crate::{history, problems};
 
 impl Handler {
     pub(super) async fn problems(&self) -> Result<Response<ResponseBody>> {
@@ -93,8 +93,10 @@ pub(in crate::api) fn open_problems(
 
 /// The members that are expected to work, and may have a problem.
 fn troubled_members(handle: &Handle, node: &Node, not_alive: &[MemberInfo]) -> Vec<TroubledMember> {
-    let expected = not_alive.iter().filter(|member| {
-        !matches!(member.state, State::Alive | State::Left) && !shapes::is_removed(member, node)
+    let expected = not_alive.iter().filter(|member| match member.state {
+        State::Alive | State::Left => false,
+        State::Suspect | State::Degraded => true,
+        State::Unreachable | State::Dead => node.is_missing(member.name.as_str()),
     });
     let alive = handle.rejoining_members().into_iter().chain([node.me()]);
     let alive: Vec<_> = alive

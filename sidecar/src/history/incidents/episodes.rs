@@ -102,9 +102,11 @@ impl<'a> Episode<'a> {
         record.kind == Kind::Resolved && record.instance == self.first.instance
     }
 
-    /// The time until an operator has removed its dead member.
-    pub(super) fn time_to_removal(&self) -> Option<Millis> {
-        let removal = self.later.iter().find(|of| self.is_removed_by(of))?;
+    /// The time until its dead member was retired, if that had this cause.
+    pub(super) fn time_to_removal(&self, cause: &Cause) -> Option<Millis> {
+        let is_it =
+            |record: &&&Timed| self.is_removed_by(record) && record.cause.as_ref() == Some(cause);
+        let removal = self.later.iter().find(is_it)?;
         Some(removal.at.saturating_sub(self.first.at))
     }
 

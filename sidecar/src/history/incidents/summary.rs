@@ -179,8 +179,12 @@ fn describe_absence<'a>(
         episodes.iter().filter_map(Episode::length).collect(),
     );
     if absence == Absence::Dead {
-        let removals = episodes.iter().filter_map(Episode::time_to_removal);
-        ending("removed", removals.collect());
+        for (word, cause) in [("removed", Cause::Removed), ("retired", Cause::Retired)] {
+            let times = episodes
+                .iter()
+                .filter_map(|episode| episode.time_to_removal(&cause));
+            ending(word, times.collect());
+        }
     }
     line
 }

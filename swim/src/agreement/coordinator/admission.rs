@@ -134,6 +134,7 @@ impl ActiveTerm<'_> {
             }
             (Some((Status::Unreachable | Status::Left, ..)) | None, None) => {}
         }
+        self.review_retirement(name, cx);
         if !is_present {
             self.term.prospects.forget(name);
         }

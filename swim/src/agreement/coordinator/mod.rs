@@ -9,6 +9,7 @@ mod history_check;
 mod link;
 mod next_cut;
 mod reports;
+mod retirement;
 mod roll_call;
 mod silent_voters;
 mod table;
@@ -122,8 +123,8 @@ struct Term {
     voters_checked: VotersChecked,
     timing: TimingReview,
     version: VersionReview,
-    /// The members that an operator has removed, until that is in a cut.
-    dismissed: BTreeSet<Name>,
+    /// The members that are not expected back, until that is in a cut.
+    retiring: BTreeSet<Name>,
     /// The stopped members whose hosts are silent, until that is in a cut.
     gone_hosts: BTreeSet<Name>,
     /// Since when the grants of each voter have been overdue, although it is alive.
@@ -312,7 +313,7 @@ impl Coordinator {
             voters_checked: VotersChecked::default(),
             timing: TimingReview::default(),
             version: VersionReview::default(),
-            dismissed: BTreeSet::new(),
+            retiring: BTreeSet::new(),
             gone_hosts: BTreeSet::new(),
             overdue_since: Default::default(),
         });
@@ -324,7 +325,7 @@ impl Coordinator {
                 term.remove_on_request(&name, false, &me, cx);
             }
             // They follow the recovery if they return.
-            term.term.dismissed.clear();
+            term.term.retiring.clear();
         }
     }
 

@@ -56,11 +56,12 @@ impl ActiveTerm<'_> {
     /// The next cut to propose, if anything needs deciding.
     pub(crate) fn next_cut(&mut self, voter: &LocalVoter, cx: &mut RoleContext<'_>) -> Option<Cut> {
         let changes = self.next_changes(cx);
+        let retired = self.next_retirements(&changes, cx);
         let update = StateUpdate {
             version: self.next_version(cx),
-            timing: self.next_timing(&changes, voter, cx),
+            timing: self.next_timing(&changes, &retired, voter, cx),
             silent_voters: self.next_silent_voters(voter, cx),
-            dismissed: self.term.dismissed.pop_first(),
+            retired,
             gone_hosts: self.take_gone_hosts(),
             reserved_slots: None,
             table: None,

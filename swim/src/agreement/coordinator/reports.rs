@@ -222,11 +222,10 @@ impl ActiveTerm<'_> {
     ) -> Option<Reply> {
         let roster = self.learner.roster()?;
         let Some(entry) = roster.entry(name.as_str()) else {
-            self.dismiss_timing_of(name);
             cx.schedule_work();
             let removal = roster.removal(name.as_str());
-            if removal.is_some_and(|of| !of.is_dismissed) {
-                self.term.dismissed.insert(name.clone());
+            if removal.is_some_and(|of| !of.is_retired) {
+                self.term.retiring.insert(name.clone());
                 return None;
             }
             // Its removal may be older than those that the roster keeps.
@@ -251,7 +250,7 @@ impl ActiveTerm<'_> {
             testimonies: Vec::new(),
             took_ms: 0,
         });
-        self.term.dismissed.insert(name.clone());
+        self.term.retiring.insert(name.clone());
         self.queue_urgent(Change::Dead {
             name: name.clone(),
             instance,

@@ -7,8 +7,8 @@ use super::ActiveTerm;
 use crate::agreement::{LocalVoter, NodeState};
 use crate::base::config::Timing;
 use crate::base::{Time, limits};
-use crate::history::{AgreedTiming, Change, Reason, ShortName, View, VoterId};
-use crate::members::{Intent, Name};
+use crate::history::{AgreedTiming, Change, Reason, Roster, ShortName, View};
+use crate::members::Name;
 
 /// The shortest interval between two checks whether longer leases have ended.
 const RECHECK: Duration = Duration::from_millis(130);
@@ -22,21 +22,14 @@ pub(super) struct TimingReview {
     pub(super) until: Option<Time>,
     /// When a lower `lease` takes effect.
     lease_falls: Option<Time>,
-    /// The absent members that an operator has removed since the last review.
-    dismissed: Vec<ShortName>,
 }
 
 impl ActiveTerm<'_> {
-    /// Keeps no value for this absent member any more.
-    pub(super) fn dismiss_timing_of(&mut self, name: &Name) {
-        self.term.timing.dismissed.push(ShortName::of(name));
-        self.term.timing.checked = None;
-    }
-
-    /// The timing that must go into a cut with these changes, if any.
+    /// The timing that must go into a cut with these changes and retirements, if any.
     pub(super) fn next_timing(
         &mut self,
         changes: &[Change],
+        retired: &[Name],
         voter: &LocalVoter,
         cx: &NodeState<'_>,
     ) -> Option<AgreedTiming> {
@@ -49,11 +42,12 @@ impl ActiveTerm<'_> {
         );
         let is_current = review.checked.replace(inputs) == Some(inputs)
             && review.until.is_none_or(|at| cx.now < at);
-        if changes.is_empty() && (is_current || roster.entries().is_empty()) {
+        let is_empty = changes.is_empty() && retired.is_empty();
+        if is_empty && (is_current || roster.entries().is_empty()) {
             return None;
         }
         let present = roster.timing().unwrap_or_default();
-        let mut next = self.values_after(changes, present, cx);
+        let mut next = self.values_after(changes, retired, present, cx);
         // A voter that has restarted to lower `lease` elects nobody for the longer one.
         let ([.., lease], [.., longer]) = (&mut next.timing.values, present.timing.values);
         let falls = &mut self.term.timing.lease_falls;
@@ -76,7 +70,6 @@ impl ActiveTerm<'_> {
         let review = &mut self.term.timing;
         let bound_falls = (next.bound > needed).then(|| cx.now + wait.max(RECHECK));
         review.until = bound_falls.into_iter().chain(falls).min();
-        review.dismissed.clear();
         if next == present {
             return None;
         }
@@ -87,6 +80,7 @@ impl ActiveTerm<'_> {
     fn values_after(
         &self,
         changes: &[Change],
+        retired: &[Name],
         present: AgreedTiming,
         cx: &NodeState<'_>,
     ) -> AgreedTiming {
@@ -110,16 +104,10 @@ impl ActiveTerm<'_> {
             .map(|entry| &entry.name)
             .filter(|name| !removed.contains(name));
         let is_kept = |name: &ShortName| {
-            let mut remembered = self
-                .learner
-                .roster()
-                .into_iter()
-                .flat_map(|of| of.removed());
-            !self.term.timing.dismissed.contains(name)
-                && remembered.any(|of| {
-                    ShortName::of(&of.name) == *name
-                        && self.intent_of(&of.name, cx) != Some(Intent::Retires)
-                })
+            let removals = self.learner.roster().into_iter().flat_map(Roster::removed);
+            let mut expected =
+                removals.filter(|removal| !removal.is_retired && !retired.contains(&removal.name));
+            expected.any(|removal| ShortName::of(&removal.name) == *name)
         };
         let mut kept_for = present.kept_for.map(|name| name.filter(is_kept));
         let (mut highest, mut is_complete) = (None::<Timing>, true);
@@ -137,7 +125,7 @@ impl ActiveTerm<'_> {
                 self.timing_of(name, cx)
                     .is_none_or(|of| of.values[at] >= value)
             };
-            let absent = changes.iter().filter(|change| self.is_absence(change, cx));
+            let absent = changes.iter().filter(|change| is_absence(change, retired));
             let last = || {
                 absent
                     .map(|of| of.subject().0)
@@ -166,30 +154,15 @@ impl ActiveTerm<'_> {
         let record = &cx.members.get(name.as_str())?.statement.record;
         Some(record.tags.profile()?.timing)
     }
+}
 
-    pub(super) fn intent_of(&self, name: &Name, cx: &NodeState<'_>) -> Option<Intent> {
-        cx.members
-            .get(name.as_str())?
-            .statement
-            .record
-            .tags
-            .profile()
-            .map(|of| of.intent)
-    }
-
-    /// Whether a change removes a member that may return.
-    fn is_absence(&self, change: &Change, cx: &NodeState<'_>) -> bool {
-        match change {
-            Change::Dead { evidence, .. } => !matches!(evidence.reason, Reason::Operator { .. }),
-            Change::Left { name, .. } => cx.members.get(name.as_str()).is_none_or(|held| {
-                let record = &held.statement.record;
-                match self.intent_of(name, cx) {
-                    Some(Intent::Retires) => false,
-                    Some(Intent::NeverVotes) => true,
-                    Some(Intent::Votes) | None => record.voter != VoterId::NEVER,
-                }
-            }),
-            Change::Up { .. } | Change::Degraded { .. } | Change::Restored { .. } => false,
+/// Whether a change removes a member that may return.
+fn is_absence(change: &Change, retired: &[Name]) -> bool {
+    match change {
+        Change::Dead { name, evidence, .. } => {
+            !retired.contains(name) && !matches!(evidence.reason, Reason::Operator { .. })
         }
+        Change::Left { name, .. } => !retired.contains(name),
+        Change::Up { .. } | Change::Degraded { .. } | Change::Restored { .. } => false,
     }
 }

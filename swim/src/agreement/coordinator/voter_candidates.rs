@@ -9,7 +9,7 @@ use super::{ActiveTerm, Term};
 use crate::agreement::NodeState;
 use crate::base::{Time, limits};
 use crate::history::{Roster, ShortName, Verdict, Voter, VoterId};
-use crate::members::{Intent, Record, Statement, Status};
+use crate::members::{Intent, Record, Statement, Status, Tags};
 
 /// How long a member must have been in the view before it can become a voter.
 const STEADY: Duration = Duration::from_millis(500);
@@ -120,20 +120,23 @@ impl ActiveTerm<'_> {
         let has_left = held.is_some_and(|held| held.status == Status::Left);
         let id = held.map_or(owner.id, |held| held.record.voter);
         let is_named = |held: &Statement| roster.is_some_and(|it| was_named(&held.record, it));
-        match self.intent_of(&owner.name, cx) {
+        let tags = held.map(|held| &held.record.tags);
+        match tags.and_then(Tags::profile).map(|profile| profile.intent) {
             Some(Intent::Retires) if has_left => return Presence::Retired,
             Some(Intent::Retires) => return Presence::Stopped,
             Some(Intent::NeverVotes) if !held.is_some_and(is_named) => return Presence::Retired,
             Some(Intent::Votes | Intent::NeverVotes) | None => {}
         }
         let removal = roster.and_then(|roster| roster.removal(name));
-        let is_dismissed = removal.is_some_and(|removal| removal.is_dismissed);
+        // An ephemeral voter may only be cut off, and a failure must not lower the number of slots.
+        let has_only_failed = !has_left && tags.is_some_and(Tags::is_ephemeral);
+        let is_retired = removal.is_some_and(|removal| removal.is_retired) && !has_only_failed;
         let is_wiped = id != owner.id && id != VoterId::NEVER;
-        if slot == Slot::Reserved && (is_dismissed || is_wiped) {
+        if slot == Slot::Reserved && (is_retired || is_wiped) {
             return Presence::Retired;
         }
         let stopped = match removal.map(|removal| removal.verdict) {
-            _ if is_dismissed => return Presence::Abandoned,
+            _ if is_retired => return Presence::Abandoned,
             Some(Verdict::Left) if slot == Slot::Held => {
                 self.term.stopped.get(name).or(Some(&self.term.since))
             }

@@ -7,7 +7,7 @@ use crate::agreement::{CaseFile, NodeState, ViewPosition};
 use crate::history::Voter;
 #[cfg(feature = "sim")]
 use crate::history::{Verdict, View, Voters};
-use crate::members::{Instance, Name, Rank, Status};
+use crate::members::{Instance, Name, Rank, Record, Status};
 
 impl Learner {
     /// This node's position in its history, or `None` if it has none.
@@ -71,6 +71,17 @@ impl Learner {
     pub(crate) fn is_condemned(&self, name: &str, instance: Instance) -> bool {
         let roster = self.roster();
         roster.is_some_and(|roster| roster.is_condemned(name, instance))
+    }
+
+    /// Whether a member is not expected back. The roster keeps only the latest removals, so the
+    /// record of an ephemeral member stands in for an older one.
+    pub(crate) fn is_retired(&self, record: &Record) -> bool {
+        let name = record.name.as_str();
+        self.roster()
+            .is_some_and(|roster| match roster.removal(name) {
+                Some(removal) => removal.is_retired,
+                None => roster.entry(name).is_none() && record.tags.is_ephemeral(),
+            })
     }
 
     /// Whether this instance, or an older one of the same name, is in the view.

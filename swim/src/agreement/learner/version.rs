@@ -50,20 +50,17 @@ impl Learner {
             }
             record.tags.profile().copied()
         };
-        let may_return = |name: &&Name| {
-            cx.members.get(name.as_str()).is_some()
-                && profile(name).is_none_or(|of| of.intent != Intent::Retires)
-        };
-        // Without a spare member, a voter keeps its slot even after an operator has removed it.
+        let is_known = |name: &&Name| cx.members.get(name.as_str()).is_some();
+        // Without a spare member, a voter keeps its slot even when it is retired.
         let is_expected = |name: &&Name| {
             let removal = roster.removal(name.as_str());
-            removal.is_none_or(|of| !of.is_dismissed)
+            removal.is_none_or(|of| !of.is_retired)
         };
         let members = roster.entries().iter().map(|of| &of.name);
         members
             .chain(cx.present_records().map(|of| &of.name))
             .chain(self.voter_names().filter(is_expected))
-            .chain(roster.absent().filter(may_return))
+            .chain(roster.absent().filter(is_known))
             .filter(|name| profile(name).is_none_or(|of| of.version_limit < version))
             .collect()
     }

@@ -27,7 +27,7 @@ fn full_update() -> StateUpdate {
             kept_for: [Some(ShortName::of(&name("b"))); 3],
         }),
         silent_voters: Some(2),
-        dismissed: Some(name("c")),
+        retired: vec![name("c"); limits::CUT_RETIREMENTS],
         gone_hosts: Some(vec![ShortName::of(&name("c")); limits::CHECKED_HOSTS]),
     }
 }

@@ -39,6 +39,9 @@ pub struct ProtocolSettings {
     /// How long before its lease expires the holder of a lock or shard begins to stop. 250 ms to 5
     /// min.
     pub termination_grace: Duration,
+    /// Whether this member never returns under its name. Its death then retires it, so that the
+    /// others neither probe it nor wait for it.
+    pub ephemeral: bool,
     /// In the settings that are in effect: the cluster's `lease`, from which those of locks follow,
     /// and what was set on this member.
     pub(super) agreed_lease: Duration,
@@ -66,6 +69,7 @@ impl From<Config> for ProtocolSettings {
         ProtocolSettings {
             outage_tolerance: tolerance,
             termination_grace: LockTiming::default_grace(config.lease),
+            ephemeral: false,
             config,
             agreed_lease: Duration::ZERO,
             own_timing: None,

@@ -29,6 +29,9 @@ pub(crate) const PROTOCOL_WITH_LOSS: u8 = 9;
 /// The stopped agents whose hosts the coordinator checks at a time.
 pub(crate) const CHECKED_HOSTS: usize = 64;
 
+/// The most members that one cut retires.
+pub(crate) const CUT_RETIREMENTS: usize = 48;
+
 /// The size of the optional fields of one record, cut, roster or message.
 pub(crate) const FIELDS_BYTES: usize = 1024;
 

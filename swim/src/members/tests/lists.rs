@@ -105,7 +105,7 @@ proptest! {
             merge(&mut table, statement);
         }
         let lost = names_at(&table, &[Status::Unreachable]);
-        match table.random_lost(last, &mut rng) {
+        match table.random_lost(last, &mut rng, |_| true) {
             Some(name) => prop_assert!(lost.contains(name.as_str())),
             None => prop_assert!(lost.is_empty()),
         }

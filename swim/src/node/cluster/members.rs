@@ -51,7 +51,8 @@ impl Node {
     }
 
     /// Whether a member is unreachable or dead, and is expected back. It no longer is once it has
-    /// left, was [removed](Node::remove) by an operator, or is forgotten.
+    /// left, was [removed](Node::remove) by an operator, or is forgotten. Nor is a dead member that
+    /// was [ephemeral](Node::is_ephemeral).
     ///
     /// ```
     /// # use muster_swim::doctest::*;
@@ -62,17 +63,24 @@ impl Node {
     pub fn is_missing(&self, name: &str) -> bool {
         let member = self.membership.table().get(name);
         let member = member.filter(|member| member.statement.status != Status::Left);
-        // The gossip about a removal is lost when those that know it restart.
-        let is_dismissed = |instance| {
-            self.replica.roster().is_some_and(|roster| {
-                let removal = roster.removal(name);
-                removal.is_some_and(|of| of.instance >= instance && of.is_dismissed)
-            })
-        };
         member.is_some_and(|member| {
             let info = self.membership.describe(member, &self.replica);
-            matches!(info.state, State::Unreachable | State::Dead) && !is_dismissed(info.instance)
+            matches!(info.state, State::Unreachable | State::Dead)
+                && !self.replica.is_retired(&member.statement.record)
         })
+    }
+
+    /// Whether a member runs, or last ran, with [`ephemeral`](crate::ProtocolSettings::ephemeral).
+    ///
+    /// ```
+    /// # use muster_swim::doctest::*;
+    /// # let (node, _) = founder()?;
+    /// assert!(!node.is_ephemeral("anna"));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn is_ephemeral(&self, name: &str) -> bool {
+        let member = self.membership.table().get(name);
+        member.is_some_and(|member| member.statement.record.tags.is_ephemeral())
     }
 
     /// What a member has published about its loss, while it is degraded for that. It may also be

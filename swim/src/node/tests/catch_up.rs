@@ -345,7 +345,7 @@ fn a_removal_learned_late_is_reported_with_its_view() {
         view: View(9),
         verdict: Verdict::Dead,
         removals: 1,
-        is_dismissed: false,
+        is_retired: false,
     };
     let later = RosterHead {
         view: View(600),

@@ -1,4 +1,5 @@
-//! Attempts to reach lost members, at a constant low rate and forever (design: Healing).
+//! Attempts to reach lost members, at a constant low rate and until they are retired (design:
+//! Healing).
 
 use std::time::Duration;
 
@@ -6,6 +7,7 @@ use super::probes::Purpose;
 use super::{Detection, Timer};
 use crate::agreement::Quorum;
 use crate::base::Lifecycle;
+use crate::members::Record;
 use crate::runtime::{Context, ToParticipation};
 
 /// How often a voter without a quorum looks for the other voters. There are few of them, and
@@ -34,10 +36,13 @@ impl Detection {
             Vec::new()
         };
         let retry_silent = !targets.is_empty();
-        if targets.is_empty() {
+        // Nobody looks for a retired member, and all the voters that it knows may be gone.
+        if targets.is_empty() || cx.config.ephemeral {
             // Every other time it is the member that was lost last, which may have restarted.
             let latest = cx.config.parts.verdicts && cx.rng.below(2) == 0;
-            targets.extend(cx.members.random_lost(latest, cx.rng));
+            let agreed = cx.agreed;
+            let is_expected = |record: &Record| !agreed.is_retired(record);
+            targets.extend(cx.members.random_lost(latest, cx.rng, is_expected));
         }
         for target in targets {
             self.start_round(&target, Purpose::Reconnect, None, cx);

@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::Keys;
 use crate::agreement::Ticket;
 use crate::base::Time;
-use crate::members::{Intent, Name};
+use crate::members::Name;
 use crate::runtime::{Context, KeyChange};
 use crate::wire::encryption::KeyId;
 
@@ -84,14 +84,10 @@ impl Keys {
     }
 }
 
-/// The members that have died or stopped, except those that are known to be gone permanently.
+/// The members that have died or stopped, and are not retired.
 fn absent(cx: &Context<'_>) -> BTreeSet<Name> {
     let Some(roster) = cx.agreed.roster() else {
         return BTreeSet::new();
-    };
-    let may_return = |name: &&Name| {
-        let profile = cx.record(name).and_then(|record| record.tags.profile());
-        profile.map(|of| of.intent) != Some(Intent::Retires)
     };
     let is_silent = |name: &&Name| {
         cx.members
@@ -99,10 +95,5 @@ fn absent(cx: &Context<'_>) -> BTreeSet<Name> {
             .is_none_or(|of| !of.statement.status.is_present())
     };
     let undecided = roster.entries().iter().map(|of| &of.name).filter(is_silent);
-    roster
-        .absent()
-        .chain(undecided)
-        .filter(may_return)
-        .cloned()
-        .collect()
+    roster.absent().chain(undecided).cloned().collect()
 }

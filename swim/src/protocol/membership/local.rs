@@ -41,7 +41,7 @@ impl Membership {
         }
     }
 
-    /// Adds the profile and any departure.
+    /// Adds the fields that follow from the settings, and any departure.
     pub(super) fn with_profile(&self, tags: &Tags, cx: &Context<'_>) -> Tags {
         let intent = match cx.agreed.voter().key() {
             _ if self.local_apps.is_leaving => Intent::Retires,
@@ -54,6 +54,7 @@ impl Membership {
             profile.is_prepared = cx.agreed.is_prepared();
         }
         let tags = tags.with_departure(self.departure.as_ref());
+        let tags = tags.with_ephemeral(cx.config.ephemeral);
         tags.with_profile(profile.as_ref())
     }
 

@@ -79,7 +79,7 @@ impl Membership {
             }
             let is_dead = roster.removal(name.as_str()).is_some_and(|of| {
                 of.verdict == Verdict::Dead
-                    && !of.is_dismissed
+                    && !of.is_retired
                     && of.instance == stored.record.instance
             });
             let lost_for = stored.lost_at.map(|at| started.saturating_sub(at));

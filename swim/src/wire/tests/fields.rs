@@ -66,7 +66,7 @@ pub(super) fn samples() -> Vec<(String, Frame)> {
             number: 3,
         }),
         reserved_slots: Some([Some((ShortName::of(&name("n3")), VoterId(3))), None]),
-        dismissed: Some(name("n2")),
+        retired: vec![name("n2")],
         gone_hosts: None,
     };
     let instance = Instance(5);
@@ -86,6 +86,11 @@ pub(super) fn samples() -> Vec<(String, Frame)> {
     );
     cut.fields = extended(&cut.fields);
     roster.apply(&cut);
+    let retirements = StateUpdate {
+        retired: vec![name("n2"), name("n3")],
+        ..StateUpdate::default()
+    };
+    let retirements = crate::history::Cut::of(Vec::new(), &retirements);
     let frames = [
         ("greeting-8", greeting(8)),
         (
@@ -105,6 +110,17 @@ pub(super) fn samples() -> Vec<(String, Frame)> {
                 cluster: name("muster"),
                 record: Record {
                     tags: Tags::default().with_departure(Some(&instance)),
+                    ..golden::record_ipv4()
+                },
+                buckets: vec![0],
+            },
+        ),
+        (
+            "pull-ephemeral",
+            Frame::Pull {
+                cluster: name("muster"),
+                record: Record {
+                    tags: Tags::default().with_ephemeral(true),
                     ..golden::record_ipv4()
                 },
                 buckets: vec![0],
@@ -150,6 +166,14 @@ pub(super) fn samples() -> Vec<(String, Frame)> {
                 lineage,
                 first: View(1),
                 cuts: vec![(Arc::new(cut), Signature::invalid())],
+            },
+        ),
+        (
+            "cuts-retired",
+            Frame::Cuts {
+                lineage,
+                first: View(1),
+                cuts: vec![(Arc::new(retirements), Signature::invalid())],
             },
         ),
         (

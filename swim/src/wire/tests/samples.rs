@@ -337,7 +337,7 @@ fn removal(of: &str, verdict: Verdict) -> Removal {
         view: View(8),
         verdict,
         removals: 3,
-        is_dismissed: false,
+        is_retired: false,
     }
 }
 
@@ -493,7 +493,7 @@ pub(super) fn longest_removal(number: usize) -> Removal {
         view: View(u64::MAX),
         verdict: Verdict::Left,
         removals: u8::MAX,
-        is_dismissed: false,
+        is_retired: false,
     }
 }
 

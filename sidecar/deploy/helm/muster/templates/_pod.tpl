@@ -48,8 +48,8 @@
 - { name: MUSTER_EXPECT, value: "{{ include "muster.expect" . }}" }
 {{- end }}
 {{- if eq .Values.kind "Deployment" }}
-# A deleted pod never returns, so it hands over its vote before it stops.
-- { name: MUSTER_LEAVE_ON_TERMINATE, value: "true" }
+# A pod never returns, so it hands over its vote before it stops, and its death leaves no open problem.
+- { name: MUSTER_EPHEMERAL, value: "true" }
 {{- end }}
 - { name: MUSTER_DATA_DIR, value: /var/lib/muster/data }
 {{- with include "muster.id" (list . .Values.fsGroup) }}

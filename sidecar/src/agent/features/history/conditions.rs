@@ -195,7 +195,7 @@ impl Handle {
         }
     }
 
-    /// Records that an operator has removed a dead member, which is no event.
+    /// Records that a dead member is retired, which is no event.
     fn end_deaths(&self) {
         let mut recorder = self.recorder();
         let is_removed = |(name, instance): &(&str, u64)| {
@@ -207,7 +207,12 @@ impl Handle {
         let removal = |(name, instance)| {
             let mut record = own_record(Kind::Resolved, name);
             (record.id, record.instance) = (Some(instance), Some(instance));
-            record.cause = Some(Cause::Removed);
+            let is_ephemeral = self.read(|node| node.is_ephemeral(name));
+            record.cause = Some(if is_ephemeral {
+                Cause::Retired
+            } else {
+                Cause::Removed
+            });
             record
         };
         let deaths = recorder.store.open_deaths();
@@ -294,13 +299,9 @@ impl Handle {
                 .map_or((None, None), shapes::status_and_signal);
             record
         };
-        let is_removed = |record: &Record| {
-            node.member(&record.member)
-                .is_some_and(|of| shapes::is_removed(&of, node))
-        };
         outages
             .map(describe)
-            .filter(|record| !is_removed(record))
+            .filter(|record| !is_removed_by_operator(&record.member, node))
             .collect()
     }
 
@@ -309,10 +310,7 @@ impl Handle {
     fn resolution(&self, record: &Record, is_settled: bool) -> Option<Cause> {
         let name = subject_of_condition(record);
         if record.service.is_some() {
-            let is_removed = |node: &Node| {
-                node.member(&record.member)
-                    .is_some_and(|of| shapes::is_removed(&of, node))
-            };
+            let is_removed = |node: &Node| is_removed_by_operator(&record.member, node);
             return match self.catalog().snapshot().serves(name) {
                 true => Some(Cause::Recovered),
                 false => self.read(is_removed).then_some(Cause::Removed),
@@ -475,4 +473,10 @@ impl Handle {
         });
         found
     }
+}
+
+/// That ends the outage of the member's services, whereas the death of an ephemeral member does not.
+fn is_removed_by_operator(name: &str, node: &Node) -> bool {
+    let member = node.member(name);
+    member.is_some_and(|member| shapes::is_removed(&member, node)) && !node.is_ephemeral(name)
 }

@@ -328,7 +328,7 @@ fn any_roster() -> impl Strategy<Value = Frame> {
                 Verdict::Left
             },
             removals: u8::MAX,
-            is_dismissed: false,
+            is_retired: false,
         });
         // Sometimes a name is both a member and removed, and the whole roster is then rejected.
         let removed: Vec<Removal> = gone
