@@ -1,6 +1,7 @@
-//! Prints the median times of calls and locks, in microseconds: program CALLER CONSUMER TIMES
+//! Prints the median times of calls, locks and ledgers, in microseconds:
+//! program CALLER CONSUMER TIMES
 //!
-//! It is compiled against the client of each release. The feature `guards` needs release 0.5.
+//! It is compiled against the client of each release.
 
 #![allow(deprecated, reason = "it measures what programs of release 0.4 use")]
 
@@ -29,7 +30,17 @@ fn main() -> Result<(), Error> {
         assert!(lines.any(|line| line.state == "held"));
         Ok(())
     })?;
-    measure("a lock that a thread renews", times, || acquire(&caller))
+    measure("a lock that a thread renews", times, || {
+        caller.acquire(&WantedLock::new("bench")).map(drop)
+    })?;
+    let body = [b'x'; 1024];
+    measure("a write of a 1 KiB ledger", times, || {
+        caller.write_ledger("bench", &body, 2, None).map(drop)
+    })?;
+    let lock = caller.acquire(&WantedLock::new("master"))?;
+    measure("the same for the ledger of a lock", times, || {
+        lock.write_ledger(&body, 2)
+    })
 }
 
 fn measure(name: &str, times: usize, act: impl Fn() -> Result<(), Error>) -> Result<(), Error> {
@@ -43,40 +54,8 @@ fn measure(name: &str, times: usize, act: impl Fn() -> Result<(), Error>) -> Res
     Ok(())
 }
 
-#[cfg(feature = "guards")]
 fn answer_in_background(client: &Client) -> Result<(), Error> {
     let mut calls = client.serve("bench")?;
     thread::spawn(move || calls.try_for_each(|call| call?.answer(0, "done").map(drop)));
-    Ok(())
-}
-
-#[cfg(not(feature = "guards"))]
-fn answer_in_background(client: &Client) -> Result<(), Error> {
-    let mut calls = client.consume("bench")?;
-    thread::spawn(move || {
-        while let Some(call) = calls.next() {
-            calls.answer(call?.id, 0, b"done")?;
-        }
-        Ok::<(), Error>(())
-    });
-    Ok(())
-}
-
-#[cfg(feature = "guards")]
-fn acquire(client: &Client) -> Result<(), Error> {
-    client.acquire(&WantedLock::new("bench")).map(drop)
-}
-
-#[cfg(not(feature = "guards"))]
-fn acquire(client: &Client) -> Result<(), Error> {
-    use muster_client::{RenewingLines, Request};
-    use rustix::event::{PollFd, PollFlags, poll};
-
-    let lines = client.begin_lines(&Request::new("POST", "/v1/locks/bench"))?;
-    let lines = RenewingLines::start(lines.expect("the agent is idle"))?;
-    while lines.lease_left().is_zero() {
-        poll(&mut [PollFd::new(&lines, PollFlags::IN)], None).expect("a descriptor");
-        lines.try_next()?;
-    }
     Ok(())
 }

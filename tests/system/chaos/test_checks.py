@@ -334,7 +334,10 @@ CASES = {
     "former holders are fenced": [
         ([ledger(2, 2, "written", 2, 0)], [ledger(2.1, 1, "written", 1, 1)], [ledger(3, 1, "written", 1, 1)]),
     ],
-    "a lock's ledger survives": [([WRITTEN, ledger(15, 2, "lost")], [fault("kill", 1, *HOSTS)], [KILLED])],
+    "a lock's ledger survives": [
+        ([WRITTEN, ledger(15, 2, "lost")], [fault("kill", 1, *HOSTS)], [KILLED]),
+        ([WRITTEN, ledger(15, 2, "lost")], [fault("kill", 1, *HOSTS)], [fault("stop", 1, *HOSTS)]),
+    ],
     "true outcomes": [
         ([EXECUTED], [repetition("unreached")], [repetition("other-life")]),
         ([entry("call", 2, call="c", outcome="not-done")], [], [EXECUTED]),

@@ -87,7 +87,7 @@ class Machine:
     def write_settings(self) -> Path:
         is_earlier = self.binary != self.deployment.binary
         self.record("settings", timing=self.settings.timing, is_earlier=is_earlier)
-        return self.host.write("muster.toml", self.settings.toml())
+        return self.host.write("muster.toml", self.settings.toml(is_earlier))
 
     def start_agent(self, has_seeds: bool = True) -> None:
         flags = [f"--name={self.settings.name}", f"--config={self.write_settings()}", f"--bind={self.host.address}"]

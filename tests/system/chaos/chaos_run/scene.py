@@ -72,6 +72,9 @@ class Scene:
             self.ongoing.pop()
             cluster.impaired = impaired
             self.record("disturbance", kind=kind, hosts=names(victims), **details)
+            # TERM makes an ephemeral member leave permanently, and its next agent joins as a new one.
+            if kind == "stop" and (leaving := [victim for victim in victims if victim.settings.is_ephemeral]):
+                self.record("disturbance", kind="leave", hosts=names(leaving), **details)
 
     def allow_overlap(self, within: float = 0) -> bool:
         """Marks a moment at which a step is half done. Returns whether other steps have run.

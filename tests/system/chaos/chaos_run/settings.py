@@ -34,9 +34,13 @@ class Settings:
     has_jobs: bool
     # Whether its disk outlasts a loss of power.
     keeps_disk: bool
+    # Whether a death retires it. It returns all the same, like a host that was only cut off.
+    is_ephemeral: bool
 
-    def toml(self) -> str:
+    def toml(self, is_earlier: bool) -> str:
         lines = [f'preset = "{self.preset}"', f"non_voting = {json.dumps(self.non_voting)}"]
+        if self.is_ephemeral and not is_earlier:
+            lines.append("ephemeral = true")
         if self.timing != PRESETS[self.preset]:
             lines += [f'{name} = "{round(1000 * value)}ms"' for name, value in self.timing._asdict().items()]
         return "\n".join([*lines, "[tags]", *(f'{key} = "{value}"' for key, value in self.tags.items()), ""])
@@ -47,6 +51,7 @@ class Settings:
             "non-voting": self.non_voting,
             "no jobs": not self.has_jobs,
             "temporary disk": not self.keeps_disk,
+            "ephemeral": self.is_ephemeral,
             f"candidate with priority {self.priority}": self.is_candidate,
             "longest name": len(self.name.encode()) == NAME_BYTES,
             f"{size_of(self.tags)} bytes of tags": len(self.tags) > 1,
@@ -71,6 +76,8 @@ class Fleet:
         # Whether an agent that has a data directory knows only one other host as a seed.
         self.has_few_seeds = self.shape.random() < 0.5
         self.temporary_disks = self.shape.choice([0, 0.5])
+        self.lifetimes = random.Random(f"lifetimes {seed}")
+        self.ephemeral = self.lifetimes.choice([0, 0, 0.5, 1])
 
     def draw_member(self, number: int, is_essential: bool, eligible: int) -> Settings:
         """An essential member can vote, and runs every workload. `eligible` hosts can vote already."""
@@ -99,6 +106,7 @@ class Fleet:
             stop_timeout=self.controls.choice([None, 2, 20]),
             has_jobs=is_essential or non_voting or not self.servers,
             keeps_disk=not non_voting or self.shape.random() >= self.temporary_disks,
+            is_ephemeral=non_voting and self.lifetimes.random() < self.ephemeral,
         )
 
 

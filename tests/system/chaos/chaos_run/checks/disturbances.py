@@ -18,6 +18,8 @@ Kind = Literal[
 HOST_DOWN: set[Kind] = {"power-off", "reinstall", "recovery", "leave", "remove"}
 AGENT_DOWN: set[Kind] = {*HOST_DOWN, "stop", "kill"}
 SILENT: set[Kind] = {*AGENT_DOWN, "pause-agent", "pause-host", "outage", "loss"}
+# The kinds in which an agent cannot pass its ledgers on.
+ABRUPT: set[Kind] = SILENT - {"stop", "leave"}
 # A voter that leaves hands its vote over first.
 NOT_VOTING: set[Kind] = {*SILENT, "disk"} - {"leave"}
 
