@@ -1,10 +1,10 @@
 //! A stopping member passes its own ledgers and its closed copies to members that stay (design:
 //! Ledgers).
 //!
-//! Only a version that can no longer change is passed on. A writer first closes its holders' copies,
-//! so a holder that is stopping too takes over the duty. A holder counts only members that accept
-//! its copy, because any other that the copy names may be stopping as well. It leaves an open
-//! copy to its writer, provided that this answers. Otherwise it waits for the verdict on the writer.
+//! Only a version that can no longer change is passed on. A writer first closes its holders'
+//! copies, so a holder that is stopping too takes over the duty. A holder counts only members that
+//! accept its copy, because any other that the copy names may be stopping as well. It leaves an
+//! open copy to the writer if that answers, and otherwise waits for the verdict on it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -150,8 +150,9 @@ fn truncated_and_oversized_messages_are_rejected() {
                 .is_ok(),
         };
         assert!(is_one(&bytes), "{file}");
-        assert!(
+        assert_eq!(
             is_one(&[&bytes[..], &[3, 200, 1, 7]].concat()),
+            file != "file",
             "{file}, with a later field"
         );
         for end in 0..bytes.len() {

@@ -475,7 +475,7 @@ impl Handle {
     }
 }
 
-/// That ends the outage of the member's services, whereas the death of an ephemeral member does not.
+/// That ends the outage of the member's services. The death of an ephemeral member does not.
 fn is_removed_by_operator(name: &str, node: &Node) -> bool {
     let member = node.member(name);
     member.is_some_and(|member| shapes::is_removed(&member, node)) && !node.is_ephemeral(name)
