@@ -1,6 +1,6 @@
 //! Members that are not expected back (design: Retirement).
 
-use muster_swim::sim::{Cluster, Launch, Pid};
+use muster_swim::sim::{Cluster, Condition, Launch, Pid};
 use muster_swim::{ProtocolSettings, State, limits};
 
 use crate::support::*;
@@ -117,4 +117,23 @@ fn an_ephemeral_voter_keeps_its_slot_until_it_is_replaced() {
     cluster.launch(Launch::numbered(5).seed(cluster.launched(pids[0]).addr));
     cluster.run_for(secs(15));
     assert!(!votes(&cluster));
+}
+
+#[test]
+fn voters_that_stop_in_turns_exit_promptly() {
+    for seed in seeds(0..40) {
+        let mut cluster = Cluster::new(seed, options());
+        let mut pids = agree(&mut cluster, 3, Launch::numbered);
+        cluster.run_for(secs(10));
+        pids.sort_by_key(|pid| coordinator(&cluster) == Some(*pid));
+        for pid in &pids {
+            cluster.leave(*pid);
+            cluster.run_for(ms(25 * (seed % 20)));
+        }
+        let have_exited = |cluster: &Cluster| {
+            let has_exited = |pid: &Pid| matches!(cluster.condition(*pid), Condition::Stopped(..));
+            pids.iter().all(has_exited)
+        };
+        must(&mut cluster, secs(2), "all exit", have_exited);
+    }
 }

@@ -27,7 +27,7 @@ use std::time::Duration;
 
 use muster_swim::sim::checks::{Budget, constant_cost, disagreements};
 use muster_swim::sim::{Cluster, Condition, Dice, Faults, Keeping, Launch, Options, Pid};
-use muster_swim::{Config, Keyring, Lineage, Name, RecoverError, Time, View};
+use muster_swim::{Config, Keyring, Lineage, Name, ProtocolSettings, RecoverError, Time, View};
 
 use crate::locks::programs::Programs;
 use crate::support::*;
@@ -132,6 +132,12 @@ impl Swarm {
                 .filter(|_| REGRESSIONS.iter().all(|of| of.0 != seed)),
         };
         swarm.forgets = swarm.actions.iter().any(|action| action.name() == "forget");
+        if !is_pinned && topic("ephemeral").chance(0.15) {
+            // They return under their names all the same.
+            let mut settings = ProtocolSettings::from(swarm.config.clone());
+            settings.ephemeral = true;
+            swarm.cluster.set_tolerance(settings);
+        }
         let mut spacing = topic("spacing");
         for at in 0..size {
             let launch = swarm.member(at);

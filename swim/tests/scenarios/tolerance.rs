@@ -61,6 +61,13 @@ impl SlotWatch {
         cluster.retire(pid);
     }
 
+    pub(crate) fn leave(&mut self, cluster: &mut Cluster, pid: Pid) {
+        if cluster.node(pid).settings().ephemeral {
+            self.retiring.push(pid);
+        }
+        cluster.leave(pid);
+    }
+
     pub(crate) fn check(&mut self, cluster: &Cluster) {
         let Some(leader) = coordinator(cluster).filter(|pid| !cluster.launched(*pid).stranger)
         else {
@@ -83,6 +90,7 @@ impl SlotWatch {
             let is_stopping = |name: &Name| {
                 let processes = cluster
                     .processes()
+                    .filter(|pid| !cluster.launched(*pid).stranger)
                     .filter(|pid| cluster.launched(*pid).name == *name);
                 // A change that was proposed during a stop may need the vote of the next instance.
                 let has_just_stopped = |pid| match cluster.condition(pid) {

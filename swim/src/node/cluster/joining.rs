@@ -118,7 +118,8 @@ impl Node {
 
     /// Stops gracefully: sends the leave message to the buddies, after any recent app change has
     /// been gossiped. [`Action::Stopped`](crate::Action) follows once they have acknowledged it, or
-    /// after the leave timeout. Repeated calls are harmless.
+    /// after the leave timeout. Repeated calls are harmless. An
+    /// [`ephemeral`](crate::ProtocolSettings::ephemeral) member [retires](Node::retire).
     ///
     /// ```
     /// # use muster_swim::doctest::*;
@@ -133,7 +134,8 @@ impl Node {
     /// ```
     pub fn leave(&mut self, now: Time) {
         self.enter(now);
-        step!(self.participation.leave(false));
+        let is_permanent = self.settings().ephemeral;
+        step!(self.participation.leave(is_permanent));
     }
 
     /// Leaves permanently, after handing this node's voter slot to another member. To stop for a

@@ -353,7 +353,7 @@ fn report_app(swarm: &mut Swarm, dice: &mut Dice) {
 
 fn leave(swarm: &mut Swarm, dice: &mut Dice) {
     if let Some(pid) = victim(swarm, dice) {
-        swarm.cluster.leave(pid);
+        swarm.slots.leave(&mut swarm.cluster, pid);
     }
 }
 
@@ -542,7 +542,7 @@ fn pause_coordinator(swarm: &mut Swarm, _: &mut Dice) {
 
 fn leave_coordinator(swarm: &mut Swarm, _: &mut Dice) {
     if let Some(pid) = coordinator(swarm) {
-        swarm.cluster.leave(pid);
+        swarm.slots.leave(&mut swarm.cluster, pid);
     }
 }
 
@@ -562,7 +562,7 @@ fn kill_voters(swarm: &mut Swarm, dice: &mut Dice) {
 
 fn leave_voter(swarm: &mut Swarm, dice: &mut Dice) {
     if let Some(pid) = voter(swarm, dice) {
-        swarm.cluster.leave(pid);
+        swarm.slots.leave(&mut swarm.cluster, pid);
     }
 }
 

@@ -21,8 +21,6 @@ pub(super) struct Fleet {
     non_voting: f64,
     at_limits: f64,
     pub(super) deviating: f64,
-    /// The numbers of the hosts that claim to be ephemeral. They return all the same.
-    ephemeral: Vec<usize>,
     /// The highest settings that any host has had.
     highest: ProtocolSettings,
 }
@@ -58,10 +56,7 @@ impl Fleet {
             &["a", "b", "c"],
             &["a", "a", "a", "b", "c"],
         ];
-        let mut ephemeral = Dice::of_topic(seed, "ephemeral");
-        let share = *ephemeral.pick(&[0.0, 0.0, 0.0, 0.3, 1.0]);
         Fleet {
-            ephemeral: (0..32).filter(|_| ephemeral.chance(share)).collect(),
             highest: settings.clone(),
             settings,
             keys: outsiders::keys(seed),
@@ -166,8 +161,6 @@ impl Run {
             launch = launch.keys(keys.clone(), Plaintext::Refuse);
         }
         self.fleet.note(settings);
-        let mut settings = settings.clone();
-        settings.ephemeral = self.fleet.ephemeral.contains(&at);
         self.cluster.set_tolerance(settings.clone());
         self.cluster
             .set_previous_release(self.previous_release.contains(&at));
