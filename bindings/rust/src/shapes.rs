@@ -24,6 +24,7 @@ mod agreed;
 mod apps;
 mod calls;
 mod counters;
+mod endpoint_events;
 mod events;
 mod failures;
 mod history;
@@ -56,6 +57,7 @@ pub use apps::{LAST_SIGNAL, ResumableAppLine, SIGNALS};
 pub use calls::{AnswerLine, AnswerReceipt, InboxLine};
 pub use calls::{CallSummary, Called, Offered};
 pub use counters::Counters;
+pub use endpoint_events::{ENDPOINT_EVENT_TYPES, EndpointEvent, EndpointRun, ResetReport};
 pub use events::{Cursor, CursorError, Details, EVENT_TYPES, Event, Grounds, RESET, Reset};
 #[doc(hidden)]
 pub use failures::{FailedShard, FailedShards};

@@ -1,14 +1,16 @@
 //! Recent events, in one ring buffer that each stream reads at its own pace.
 
 mod block;
+mod filter;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::task::Waker;
 
-use muster_client::shapes::{SHARD_EVENT_TYPES, ShardEvent};
+use muster_client::shapes::{EndpointEvent, ShardEvent};
 
 use self::block::Block;
-use crate::shapes::{Cursor, EVENT_TYPES, Event, EventReport, Loss, RESET, Word};
+pub(crate) use self::filter::Types;
+use crate::shapes::{Cursor, Event, EventReport, Loss, Word};
 
 /// The limit on the size of the stored events, regardless of the capacity. With the default
 /// capacity, only events that hardly compress reach it.
@@ -65,10 +67,6 @@ pub(crate) enum Gap {
     Unknown,
 }
 
-/// A filter on event types.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Types(Option<Vec<&'static str>>);
-
 impl EventLog {
     /// Creates an empty log that keeps the last `capacity` events (at least one, and at most 8
     /// MiB). `origin` is the agent's instance number at startup.
@@ -114,6 +112,13 @@ impl EventLog {
         shards.event.cursor = self.advance();
         let Event { cursor, kind, .. } = &shards.event;
         self.store(kind, frame(cursor, kind, &shards));
+    }
+
+    /// Like [`EventLog::publish`], for an event about an endpoint.
+    pub(crate) fn publish_endpoint(&mut self, mut change: EndpointEvent) {
+        change.event.cursor = self.advance();
+        let Event { cursor, kind, .. } = &change.event;
+        self.store(kind, frame(cursor, kind, &change));
     }
 
     /// Returns the cursor for a new event.
@@ -209,7 +214,7 @@ impl EventLog {
                 return false;
             }
             seen += 1;
-            if types.wants(kind_of(frame)) {
+            if types.wants(frame) {
                 chunk.extend_from_slice(frame);
             }
             true
@@ -289,49 +294,6 @@ impl Gap {
     }
 }
 
-const LOCK_EVENT_TYPES: [&str; 2] = ["lock-held", "lock-free"];
-
-impl Types {
-    /// All types except lock and shard events, which a client must request by name.
-    pub(crate) fn all() -> Types {
-        Types(None)
-    }
-
-    /// The names that a filter may contain.
-    pub(crate) fn known() -> impl Iterator<Item = &'static str> {
-        EVENT_TYPES.into_iter().chain(SHARD_EVENT_TYPES)
-    }
-
-    /// Parses a comma-separated list. The error is the first unknown name. `reset` always matches.
-    pub(crate) fn parse(list: &str) -> Result<Types, String> {
-        let known = |word: &str| Types::known().find(|known| *known == word);
-        let words = list.split(',').map(str::trim);
-        words
-            .map(|word| known(word).ok_or_else(|| word.to_owned()))
-            .collect::<Result<Vec<_>, _>>()
-            .map(|types| Types(Some(types)))
-    }
-
-    /// Whether the filter names a lock event.
-    pub(crate) fn names_locks(&self) -> bool {
-        let mut named = self.0.iter().flatten();
-        named.any(|named| LOCK_EVENT_TYPES.contains(named))
-    }
-
-    /// Whether the filter names a shard event.
-    pub(crate) fn names_shards(&self) -> bool {
-        let mut named = self.0.iter().flatten();
-        named.any(|named| SHARD_EVENT_TYPES.contains(named))
-    }
-
-    fn wants(&self, kind: &str) -> bool {
-        match &self.0 {
-            Some(types) => kind == RESET || types.contains(&kind),
-            None => !LOCK_EVENT_TYPES.contains(&kind) && !SHARD_EVENT_TYPES.contains(&kind),
-        }
-    }
-}
-
 /// Terminates the data line and the event.
 pub(crate) const FRAME_END: &[u8] = b"\n\n";
 
@@ -341,13 +303,6 @@ pub(crate) fn frame(cursor: &str, kind: &str, data: &impl serde::Serialize) -> V
     serde_json::to_writer(&mut frame, data).expect("the shapes have only text as keys");
     frame.extend_from_slice(FRAME_END);
     frame
-}
-
-/// The type of the event in a [`frame`].
-fn kind_of(frame: &[u8]) -> &str {
-    let line = frame.split(|byte| *byte == b'\n').nth(1);
-    let kind = line.and_then(|line| line.strip_prefix(b"event: "));
-    str::from_utf8(kind.unwrap_or_default()).unwrap_or_default()
 }
 
 #[cfg(test)]

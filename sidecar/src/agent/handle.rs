@@ -20,7 +20,9 @@ use smol::{LocalExecutor, Task};
 
 use super::blocking;
 use super::command::{Command, CommandError, Outcome, ReloadAnswer, ReloadError, Request};
+use super::features::Runs;
 use super::recorder::Recorder;
+use super::states::States;
 use super::storage::StoreMetrics;
 use super::trigger::{JobId, Trigger};
 use crate::agent::EventLog;
@@ -52,6 +54,8 @@ struct Shared {
     node: RefCell<Node>,
     log: Rc<RefCell<EventLog>>,
     recorder: RefCell<Recorder>,
+    runs: RefCell<Runs>,
+    states: RefCell<States>,
     /// Held during [`Handle::run_large`].
     large_work: Mutex<()>,
     cleanup: RefCell<Option<Task<()>>>,
@@ -117,6 +121,8 @@ impl Handle {
         let shared = Shared {
             catalog: Arc::new(SharedCatalog::new(node.identity().instance.0)),
             recorder: RefCell::new(Recorder::new(node.identity().instance)),
+            runs: RefCell::default(),
+            states: RefCell::default(),
             large_work: Mutex::new(()),
             cleanup: RefCell::default(),
             executor: RefCell::default(),
@@ -244,6 +250,14 @@ impl Handle {
     pub(super) fn set_store_metrics(&self, metrics: StoreMetrics) {
         // An agent has only one store.
         let _ = self.0.store.set(metrics);
+    }
+
+    pub(super) fn runs(&self) -> RefMut<'_, Runs> {
+        self.0.runs.borrow_mut()
+    }
+
+    pub(super) fn states(&self) -> RefMut<'_, States> {
+        self.0.states.borrow_mut()
     }
 
     /// The state of a feature, which is created on first use.

@@ -27,6 +27,7 @@ pub(crate) mod report;
 pub(crate) mod required_app;
 mod sockets;
 pub(crate) mod state_file;
+mod states;
 mod storage;
 pub(crate) mod stored_ledgers;
 mod streams;

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use muster_swim::{Instance, MemberInfo, Name, Node, State, Verdict};
+use muster_swim::{EventKind, Instance, MemberInfo, Name, Node, State, Verdict};
 
 use super::handle::Handle;
 use super::log_limit::LogLimiter;
@@ -32,6 +32,9 @@ impl Publisher {
         while let Some(event) = handle.change(|node| node.poll_event()) {
             handle.note_member(&event.member.name);
             handle.note_verdict(&event.member);
+            if let EventKind::AppUp { app, .. } | EventKind::AppDown { app, .. } = &event.kind {
+                handle.review_runs(&event.member.name, app);
+            }
             if !self.is_new(&event.member)
                 && !handle.read(|node| self.has_stayed_away(&event.member, &node.me()))
             {
@@ -39,7 +42,11 @@ impl Publisher {
             }
             handle.read(|node| self.prune(node));
             handle.catalog().note_late_crash(&event);
-            let shown = shapes::event(&event, handle.clock());
+            handle.note_state(&event);
+            let mut shown = shapes::event(&event, handle.clock());
+            if let Some(time) = handle.time_of_state(&event.member) {
+                shown.member.since = time;
+            }
             handle.read(|node| (handle.recorder()).observe((&event, &shown), node, handle.clock()));
             let loss = handle.read(|node| shapes::loss(&event.member, node));
             let loss_percent = loss.as_ref().map(|loss| loss.percent);

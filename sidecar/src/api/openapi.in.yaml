@@ -334,10 +334,15 @@ paths:
           schema: { type: string, pattern: '^([0-9]+\.[0-9]+|oldest)$' }
         types:
           description: >-
-            Filter by event type, as a comma-separated list. `reset` is always sent. `lock-held`, `lock-free`,
-            `shard-owned` and `shard-free` are sent only if they are listed.
+            Filter by event type, as a comma-separated list. `reset` is always sent. The events of locks, shards and
+            endpoints are sent only if they are listed.
           schema: { type: array, items: { type: string, enum: ALL_EVENT_TYPES } }
           explode: false
+        service:
+          description: >-
+            Send the events of endpoints only for this service. Repeat it for several services. If `types` lists no
+            such event, all three are added; without `types`, no others are sent.
+          schema: { type: array, items: { type: string } }
       header:
         Last-Event-ID:
           description: >-
@@ -1819,4 +1824,5 @@ schemas:
     oneOf:
       - { $ref: '#/components/schemas/Event' }
       - { $ref: '#/components/schemas/ShardEvent' }
+      - { $ref: '#/components/schemas/EndpointEvent' }
       - { $ref: '#/components/schemas/Reset' }

@@ -68,11 +68,12 @@ impl ServiceSpec {
         origin: Origin,
     ) -> Result<Option<ServiceSpec>, FieldError> {
         let fields = Fields { map, prefix: "" };
-        let Some(port) = fields.count("port", 0..=u16::MAX)? else {
+        let port = fields.count("port", 0..=u16::MAX)?;
+        let Some(port) = port.or(fields.get("service").map(|_| 0)) else {
             return match FIELDS.into_iter().find(|field| fields.get(field).is_some()) {
                 Some(field) => Err(fields.error(
                     field,
-                    "is set, but port is missing; a service needs one, or 0",
+                    "is set, but port is missing; a service needs one, or 0, or a name in `service`",
                 )),
                 None => Ok(None),
             };

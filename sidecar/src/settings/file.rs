@@ -102,8 +102,9 @@ impl Reader<'_> {
                     self.add(setting, setting.name, item.to_owned(), &value.span());
                 }
             }
-            (Form::Tags, DeValue::String(_)) => {
-                self.refuse(setting, setting.name, &value.span());
+            (Form::Tags, _) => {
+                let advice = "tags must be a table, such as tags = { zone = \"a\", role = \"db\" }";
+                self.advise(advice.to_owned(), &value.span());
             }
             // A quoted number or boolean is accepted, because its meaning is clear.
             (_, DeValue::String(_)) => self.text(setting, value),
@@ -187,13 +188,25 @@ impl Reader<'_> {
                     &value.span(),
                 );
             }
-            _ => {
-                self.refuse(setting, &name, &value.span());
+            text => {
+                if text.is_some() {
+                    self.refuse(setting, &name, &value.span());
+                } else {
+                    let advice = format!("{name} must be a string; put its value in quotes");
+                    self.advise(advice, &value.span());
+                }
                 let place = self.document.place(value.span().start);
                 let problem = misplaced::check(key.get_ref(), &place);
                 self.found
                     .extend(problem.filter(|_| self.document.has_value(&value.span())));
             }
+        }
+    }
+
+    fn advise(&mut self, text: String, at: &Range<usize>) {
+        if self.document.has_value(at) {
+            let place = self.document.place(at.start);
+            self.found.push(Problem::Other { place, text });
         }
     }
 

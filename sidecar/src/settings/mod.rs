@@ -11,6 +11,7 @@ mod file;
 mod flags;
 mod interface;
 mod layer;
+mod literal;
 mod lookalikes;
 mod misplaced;
 mod preset;
@@ -207,7 +208,8 @@ impl Layers {
         }
         let highest_first = [&self.flags, &self.variables, &self.file];
         let tags = highest_first.into_iter().flat_map(misplaced::in_layer);
-        doubts.extend(tags.map(|problem| problem.to_string()));
+        let literal = highest_first.into_iter().flat_map(literal::in_layer);
+        doubts.extend(tags.chain(literal).map(|problem| problem.to_string()));
         let counts = highest_first.map(|layer| layer.values("join").len());
         let (most, seeds) = (limits::SEEDS, counts.into_iter().find(|count| *count > 0));
         if let Some(seeds) = seeds.filter(|count| *count > most) {
@@ -497,6 +499,7 @@ fn merge(layers: Layers, problems: &mut Vec<Problem>) -> Settings {
     let files = ServiceFiles::read(defined, settings.service_dir.as_deref());
     problems.extend(files.problems);
     settings.service_warnings = files.warnings;
+    (settings.service_warnings).extend(files.services.iter().flat_map(services::doubts));
     settings.services = files.services.into_iter().map(|(spec, _)| spec).collect();
     if !problems.is_empty() {
         // A setting that became a tag, such as `key_file`, may be the cause.

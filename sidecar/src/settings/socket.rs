@@ -3,6 +3,7 @@
 use std::fs;
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
+use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{CWD, RenameFlags, renameat_with};
@@ -15,6 +16,15 @@ pub const PATH_BYTES: usize = 107;
 /// The default socket path: the first of [`socket_candidates`] that is meant for this user.
 pub fn default_socket() -> PathBuf {
     let mut candidates = socket_candidates();
+    // Cron does not look in the directory of root's login session, which ends with the session. An
+    // agent that runs beside the system's own still needs it.
+    if let [session, system, _] = &candidates[..]
+        && rustix::process::geteuid().is_root()
+        && session.parent() == Some(Path::new("/run/user/0"))
+        && UnixStream::connect(system).is_err()
+    {
+        return candidates.swap_remove(1);
+    }
     // Without `XDG_RUNTIME_DIR`, the first candidate is in `/run/muster`, which is for root.
     let has_first = candidates.len() > 2 || rustix::process::geteuid().is_root();
     let place = if has_first { 0 } else { candidates.len() - 1 };

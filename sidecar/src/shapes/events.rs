@@ -1,12 +1,12 @@
 //! Converts events.
 
 use muster_swim::{
-    AppDownCause, DeadCause, EventKind, Evidence, Finding, Name, Node, RemovedCause,
+    AppDownCause, DeadCause, EventKind, Evidence, Finding, Name, Node, ProbeFailure, RemovedCause,
     UnreachableCause,
 };
 use serde::Serialize;
 
-use super::{App, Details, Event, Grounds, Loss, MemberReport, apps, member, rfc3339};
+use super::{App, Details, Event, Grounds, Loss, MemberReport, Word, apps, member, rfc3339};
 use crate::clock::Clock;
 
 /// An [`Event`] whose member has the fields of a [`MemberReport`].
@@ -52,8 +52,8 @@ pub fn event(event: &muster_swim::Event, clock: &Clock) -> Event {
     }
 }
 
-/// Builds an event about a lock or shards that are held on `holder`.
-pub(super) fn lease_event(
+/// Builds an event about a lock, shards or an endpoint on the member `holder`.
+pub(crate) fn event_about(
     kind: &'static str,
     holder: &Name,
     details: Details,
@@ -126,7 +126,7 @@ fn details(kind: &EventKind) -> Details {
     }
 }
 
-fn with_cause(word: &'static str) -> Details {
+pub(crate) fn with_cause(word: &'static str) -> Details {
     Details {
         cause: Some(word.into()),
         ..Details::default()
@@ -144,7 +144,7 @@ fn app_details(name: &str, app: &muster_swim::App) -> Details {
     }
 }
 
-fn app_down_details(cause: AppDownCause) -> Details {
+pub(crate) fn app_down_details(cause: AppDownCause) -> Details {
     let with_cause = with_cause(cause.as_str());
     match cause {
         AppDownCause::Ended(ending) => Details {
@@ -183,6 +183,7 @@ fn dead_details(cause: &DeadCause) -> Details {
     match cause {
         DeadCause::Convicted { evidence } => Details {
             grounds: Some(grounds(evidence)),
+            silence: silence(evidence),
             ..with_cause("convicted")
         },
         DeadCause::Replaced { instance } => Details {
@@ -191,6 +192,20 @@ fn dead_details(cause: &DeadCause) -> Details {
         },
         DeadCause::Unknown => with_cause("unknown"),
     }
+}
+
+fn silence(evidence: &Evidence) -> Option<Word> {
+    let findings = evidence
+        .testimonies
+        .iter()
+        .map(|testimony| testimony.finding);
+    let failures = findings.filter_map(|finding| match finding {
+        Finding::Unreached(failure) => Some(failure),
+        Finding::Reached | Finding::NoTestimony => None,
+    });
+    // Only the buddies of a crashed agent see its links close.
+    let failure = failures.max_by_key(|failure| *failure == ProbeFailure::Refused)?;
+    Some(failure.as_str().into())
 }
 
 fn grounds(evidence: &Evidence) -> Grounds {

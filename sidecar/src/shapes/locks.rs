@@ -8,7 +8,7 @@ use muster_swim::{
     PastHolder, Time, WaiterStanding,
 };
 
-use super::events::lease_event;
+use super::events::event_about;
 use super::{Details, Event, Lock, LockHolder, LockLine, PastLock, millis, rfc3339, time_ago};
 use crate::clock::Clock;
 
@@ -241,5 +241,5 @@ pub fn lock_event(change: &LockChange, node: &Node, clock: &Clock) -> Event {
         token: Some(change.token.0),
         ..Details::default()
     };
-    lease_event(kind, &change.member, details, node, clock)
+    event_about(kind, &change.member, details, node, clock)
 }

@@ -9,7 +9,7 @@ use muster_swim::{
     ShardState, Time, Token, WaitReason, WorkerId, WorkerInfo, WorkerUpdate,
 };
 
-use super::events::lease_event;
+use super::events::event_about;
 use super::{Details, millis, time_ago};
 use crate::clock::Clock;
 
@@ -216,7 +216,7 @@ pub(crate) fn shard_event(change: ShardChange, node: &Node, clock: &Clock) -> Sh
         ..Details::default()
     };
     ShardEvent {
-        event: lease_event(kind, &change.owner.member, details, node, clock),
+        event: event_about(kind, &change.owner.member, details, node, clock),
         group: change.group.to_string(),
         worker: change.owner.worker.to_string(),
         shards: change.shards,

@@ -16,6 +16,8 @@ const STOPPING: Field<bool> = Field::new(4);
 const LOSS: Field<Loss> = Field::new(5);
 /// The member's death retires it (design: Retirement).
 const EPHEMERAL: Field<bool> = Field::new(6);
+/// A bit for each slot of the manifest whose app no earlier instance has had (design: Services).
+const NEW_RUNS: Field<u64> = Field::new(7);
 
 /// All fields as their member encoded them, and the values of those that this release knows.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -53,6 +55,11 @@ impl Tags {
 
     pub(crate) fn is_ephemeral(&self) -> bool {
         self.fields().and_then(|fields| fields.get(EPHEMERAL)) == Some(true)
+    }
+
+    pub(crate) fn new_runs(&self) -> u64 {
+        let slots = self.fields().and_then(|fields| fields.get(NEW_RUNS));
+        slots.unwrap_or_default()
     }
 
     pub(crate) fn with_fields(&self, encoded: Fields) -> Tags {
@@ -109,6 +116,14 @@ impl Tags {
             self.fields()
                 .unwrap_or(&Fields::default())
                 .with(EPHEMERAL, is_ephemeral.then_some(&true)),
+        )
+    }
+
+    pub(crate) fn with_new_runs(&self, slots: u64) -> Tags {
+        self.with_fields(
+            self.fields()
+                .unwrap_or(&Fields::default())
+                .with(NEW_RUNS, (slots != 0).then_some(&slots)),
         )
     }
 

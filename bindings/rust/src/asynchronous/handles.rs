@@ -47,7 +47,16 @@ impl AsyncClient {
 
     /// See [`Client::live_members`](crate::Client::live_members).
     pub async fn live_members(&self) -> Result<AsyncLiveList<Member>, Error> {
-        Self::await_first(self.0.start_live_members()?, self.timeout()).await
+        self.live_members_with_tags(&[]).await
+    }
+
+    /// See [`Client::live_members_with_tags`](crate::Client::live_members_with_tags).
+    pub async fn live_members_with_tags(
+        &self,
+        tags: &[(&str, &str)],
+    ) -> Result<AsyncLiveList<Member>, Error> {
+        let list = self.0.start_live_members_with_tags(tags)?;
+        Self::await_first(list, self.timeout()).await
     }
 
     /// See [`Client::live_service`](crate::Client::live_service).

@@ -134,7 +134,17 @@ impl AsyncClient {
     /// # }
     /// ```
     pub async fn events(&self, since: Option<&str>, types: &[&str]) -> Result<AsyncEvents, Error> {
-        let mut events = Stream::connect(self.socket().to_owned(), since, types)?;
+        self.service_events(&[], since, types).await
+    }
+
+    /// Opens a stream of the events of these services' endpoints. See [`Client::watch_services`].
+    pub async fn service_events(
+        &self,
+        services: &[&str],
+        since: Option<&str>,
+        types: &[&str],
+    ) -> Result<AsyncEvents, Error> {
+        let mut events = Stream::connect(self.0.feed(since, types).with_services(services))?;
         finish_async(&mut FirstResponse(&mut events), self.timeout()).await?;
         Ok(AsyncEvents(events, Waiter::default()))
     }
@@ -142,7 +152,7 @@ impl AsyncClient {
     /// Like [`events`](AsyncClient::events), but may block its thread for up to a second.
     #[deprecated(since = "0.5.0", note = "this can block: use `events`")]
     pub fn watch(&self, since: Option<&str>, types: &[&str]) -> Result<AsyncEvents, Error> {
-        let events = Stream::open(self.socket().to_owned(), since, types)?;
+        let events = Stream::open(self.0.feed(since, types))?;
         Ok(AsyncEvents(events, Waiter::default()))
     }
 

@@ -11,7 +11,6 @@ pub(crate) mod stream;
 
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
-use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use muster_peer::fork::ProcessLocal;
@@ -22,7 +21,7 @@ use rustix::time::{
     timerfd_settime,
 };
 
-use self::feed::News;
+use self::feed::{Feed, News};
 use self::sse::StreamData;
 use self::stream::Stream;
 use crate::client::Client;
@@ -33,7 +32,7 @@ impl Client {
     /// Opens an event stream without blocking. It starts after the cursor `since`. Without one, it
     /// has begun when this method returns, which waits up to a second for the agent. Pass
     /// the cursor of [a member list](Client::members) to get exactly the changes since that list.
-    /// If `types` is empty, the stream has all types except lock and shard events.
+    /// If `types` is empty, the stream has all types except those of locks, shards and endpoints.
     ///
     /// ```no_run
     /// # fn main() -> Result<(), muster_client::Error> {
@@ -46,7 +45,34 @@ impl Client {
     /// # }
     /// ```
     pub fn watch(&self, since: Option<&str>, types: &[&str]) -> Result<Events, Error> {
-        Events::open(self.socket().to_owned(), since, types)
+        self.watch_services(&[], since, types)
+    }
+
+    /// Like [`watch`](Client::watch), for the events of these services' endpoints. If `types` is
+    /// empty, the stream has only those. [`Message::endpoint_event`](crate::Message::endpoint_event)
+    /// reads all their fields.
+    ///
+    /// ```no_run
+    /// use muster_client::{Client, StreamData};
+    ///
+    /// for item in Client::find(None)?.watch_services(&["worker"], None, &["endpoint-ended"])? {
+    ///     if let StreamData::Event(event) = item? {
+    ///         println!("the worker on {} has ended: {:?}", event.member.name, event.details.cause);
+    ///     }
+    /// }
+    /// # Ok::<(), muster_client::Error>(())
+    /// ```
+    pub fn watch_services(
+        &self,
+        services: &[&str],
+        since: Option<&str>,
+        types: &[&str],
+    ) -> Result<Events, Error> {
+        Events::open(self.feed(since, types).with_services(services))
+    }
+
+    pub(crate) fn feed(&self, since: Option<&str>, types: &[&str]) -> Feed {
+        Feed::new(self.socket().to_owned(), since, types, Instant::now())
     }
 }
 
@@ -129,11 +155,7 @@ pub enum Waited {
 impl Events {
     /// Connects immediately, or shortly afterwards if the agent's listen queue is full. Fails if no
     /// agent is listening.
-    pub(crate) fn open(
-        socket: PathBuf,
-        since: Option<&str>,
-        types: &[&str],
-    ) -> Result<Events, Error> {
+    fn open(feed: Feed) -> Result<Events, Error> {
         let epoll = open(|| epoll::create(epoll::CreateFlags::CLOEXEC))?;
         let flags = TimerfdFlags::CLOEXEC | TimerfdFlags::NONBLOCK;
         let timer = open(|| timerfd_create(TimerfdClockId::Monotonic, flags))?;
@@ -144,7 +166,7 @@ impl Events {
             epoll::add(&epoll, descriptor, number, EventFlags::IN).map_err(system)?;
         }
         let mut events = Events {
-            stream: Stream::open(socket, since, types)?,
+            stream: Stream::open(feed)?,
             epoll,
             is_watched: false,
             timer,

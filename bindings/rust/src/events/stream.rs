@@ -2,7 +2,6 @@
 //! client share it.
 
 use std::os::fd::AsFd;
-use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use muster_peer::fork::Generation;
@@ -30,28 +29,18 @@ pub(crate) struct Stream {
 impl Stream {
     /// Connects, and waits until the stream has begun. If the agent's listen queue is full, it
     /// connects shortly afterwards. Fails if no agent is listening.
-    pub(crate) fn open(
-        socket: PathBuf,
-        since: Option<&str>,
-        types: &[&str],
-    ) -> Result<Stream, Error> {
-        let stream = Stream::connect(socket, since, types)?;
-        // The agent polls the coordinator for these only while a stream is open.
-        let is_polled = |kind: &&str| kind.contains("lock-") || kind.contains("shard-");
-        if stream.cursor().is_none() || types.iter().any(is_polled) {
+    pub(crate) fn open(feed: Feed) -> Result<Stream, Error> {
+        let stream = Stream::connect(feed)?;
+        if stream.cursor().is_none() || stream.feed.is_polled() {
             stream.await_response()?;
         }
         Ok(stream)
     }
 
     /// Like [`Stream::open`], but never blocks.
-    pub(crate) fn connect(
-        socket: PathBuf,
-        since: Option<&str>,
-        types: &[&str],
-    ) -> Result<Stream, Error> {
+    pub(crate) fn connect(feed: Feed) -> Result<Stream, Error> {
         let mut stream = Stream {
-            feed: Feed::new(socket, since, types, Instant::now()),
+            feed,
             connection: None,
             ended: None,
             buffer: vec![0; READ_BYTES],

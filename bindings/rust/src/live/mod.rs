@@ -20,7 +20,13 @@ impl Client {
     /// of their last event. It waits up to the client's timeout for the first complete list.
     /// The local member is always included.
     pub fn live_members(&self) -> Result<LiveList<Member>, Error> {
-        self.start_live_members()?.await_first(self.timeout())
+        self.live_members_with_tags(&[])
+    }
+
+    /// Like [`live_members`](Client::live_members), but only those with these tags. If a key is
+    /// repeated, any of its values matches.
+    pub fn live_members_with_tags(&self, tags: &[(&str, &str)]) -> Result<LiveList<Member>, Error> {
+        (self.start_live_members_with_tags(tags)?).await_first(self.timeout())
     }
 
     /// The listed endpoints of a service. `parameters` are those of [`service`](Client::service).
@@ -37,8 +43,16 @@ impl Client {
     /// Like [`live_members`](Client::live_members), but returns immediately. The list is empty and
     /// stale until its first change.
     pub fn start_live_members(&self) -> Result<LiveList<Member>, Error> {
-        let client = self.clone();
-        LiveList::start(move |list, stop| sources::follow_members(&client, list, stop))
+        self.start_live_members_with_tags(&[])
+    }
+
+    /// The same for [`live_members_with_tags`](Client::live_members_with_tags).
+    pub fn start_live_members_with_tags(
+        &self,
+        tags: &[(&str, &str)],
+    ) -> Result<LiveList<Member>, Error> {
+        let (client, tags) = (self.clone(), sources::TagFilter::new(tags));
+        LiveList::start(move |list, stop| sources::follow_members(&client, &tags, list, stop))
     }
 
     /// Like [`live_service`](Client::live_service), but returns immediately. The list is empty and

@@ -33,8 +33,29 @@ impl Client {
     }
 }
 
-pub(super) fn follow_members(client: &Client, list: &Monitor<State<Member>>, stop: &Stop) -> Ended {
-    let mut events = Stream::connect(client.socket().to_owned(), Some(NO_EVENT), &[])?;
+/// Keys and values. A member must have one of the values of each key.
+pub(super) struct TagFilter(Vec<[String; 2]>);
+
+impl TagFilter {
+    pub(super) fn new(tags: &[(&str, &str)]) -> TagFilter {
+        let pair = |&(key, value): &(&str, &str)| [key, value].map(str::to_owned);
+        TagFilter(tags.iter().map(pair).collect())
+    }
+
+    fn passes(&self, member: &Member) -> bool {
+        let has = |[key, value]: &[String; 2]| member.tags.get(key) == Some(value);
+        let mut keys = self.0.iter().map(|[key, _]| key);
+        keys.all(|key| self.0.iter().any(|pair| pair[0] == *key && has(pair)))
+    }
+}
+
+pub(super) fn follow_members(
+    client: &Client,
+    tags: &TagFilter,
+    list: &Monitor<State<Member>>,
+    stop: &Stop,
+) -> Ended {
+    let mut events = Stream::connect(client.feed(Some(NO_EVENT), &[]))?;
     loop {
         let News::Event(message) = finish_unless(&mut events, Duration::MAX, Some(stop.as_fd()))?
         else {
@@ -45,10 +66,12 @@ pub(super) fn follow_members(client: &Client, list: &Monitor<State<Member>>, sto
         };
         match events.read(&message) {
             Ok(StreamData::Reset(mut reset)) => {
-                reset.members.retain(is_present);
+                reset
+                    .members
+                    .retain(|member| is_present(member) && tags.passes(member));
                 list.update(|list| list.replace(reset.members, false));
             }
-            Ok(StreamData::Event(event)) => list.update(|list| apply(event.member, list)),
+            Ok(StreamData::Event(event)) => list.update(|list| apply(event.member, tags, list)),
             // A later release may add events that are about no member.
             Err(_) if list.with(|list| !list.is_stale)? => {}
             Err(error) => return Err(error),
@@ -56,7 +79,8 @@ pub(super) fn follow_members(client: &Client, list: &Monitor<State<Member>>, sto
     }
 }
 
-fn apply(member: Member, list: &mut State<Member>) {
+fn apply(member: Member, tags: &TagFilter, list: &mut State<Member>) {
+    let is_wanted = is_present(&member) && tags.passes(&member);
     let Some(members) = &mut list.items else {
         return;
     };
@@ -64,9 +88,9 @@ fn apply(member: Member, list: &mut State<Member>) {
         // The agent is stopping, so the list is about to be stale, and keeps its contents.
         _ if member.is_self && member.state == "left" => return,
         Ok(at) if member.instance < members[at].instance || member == members[at] => return,
-        Ok(at) if is_present(&member) => members[at] = member,
+        Ok(at) if is_wanted => members[at] = member,
         Ok(at) => drop(members.remove(at)),
-        Err(at) if is_present(&member) => members.insert(at, member),
+        Err(at) if is_wanted => members.insert(at, member),
         Err(_) => return,
     }
     list.mark_changed();

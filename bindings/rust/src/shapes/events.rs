@@ -104,8 +104,10 @@ pub struct Details {
     /// The member that reported it (`member-suspect`, and `member-unreachable` with cause `told`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub by: Option<String>,
-    /// How this agent's own probe failed (`member-suspect`): `stalled`, `cut-off`, `refused` or
-    /// `replaced`.
+    /// How the probes failed: this agent's own (`member-suspect`), or those behind the verdict
+    /// (`member-dead` with cause `convicted`). `refused` means that the agent has crashed, `stalled`
+    /// that it hangs, `cut-off` that its host does not answer, and `replaced` that another process
+    /// has its address.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "schema", schemars(extend("enum" = schema::SILENCES)))]
     pub silence: Option<Word>,

@@ -6,7 +6,10 @@ use std::borrow::Cow;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde_json::{Map, Value, json};
 
-use super::{ENDINGS, EVENT_TYPES, LAST_SIGNAL, RESET, SHARD_EVENT_TYPES, SIGNALS, STATES};
+use super::{
+    ENDINGS, ENDPOINT_EVENT_TYPES, EVENT_TYPES, LAST_SIGNAL, RESET, SHARD_EVENT_TYPES, SIGNALS,
+    STATES,
+};
 
 /// Adds null to the `enum` of a field that may be null.
 pub(super) fn or_null(schema: &mut Schema) {
@@ -121,6 +124,29 @@ pub(super) fn shard_event(schema: &mut Schema) {
     }
     schema.insert("required".into(), json!(required));
 }
+
+/// The same for an event about an endpoint.
+pub(super) fn endpoint_event(schema: &mut Schema) {
+    let required = schema.get("required").and_then(Value::as_array).cloned();
+    let mut required = required.unwrap_or_default();
+    required.extend([json!("app"), json!("cause")]);
+    let optional = ["attachment", "status", "signal"];
+    if let Some(Value::Object(properties)) = schema.get_mut("properties") {
+        properties.retain(|name, _| required.contains(&json!(name)) || optional.contains(&&**name));
+        properties["type"]["enum"] = json!(ENDPOINT_EVENT_TYPES);
+        properties["member"]["description"] = json!("The endpoint's member.");
+        properties["app"] = json!({"type": "string", "description": "The endpoint's app."});
+        properties["cause"] = json!({"type": "string", "description": ENDPOINT_CAUSES});
+        properties["status"]["description"] = json!("The exit status, with cause `exited`.");
+        properties["signal"]["description"] = json!("The signal, with cause `signalled`.");
+    }
+    schema.insert("required".into(), json!(required));
+}
+
+const ENDPOINT_CAUSES: &str = "For `endpoint-ended`, it is a cause of `app-down`, or \
+    `not-resumed` if the app was not attached again within `restart_grace` after its agent \
+    stopped. Otherwise it is the endpoint's `reason`, or `ending` if the cause of its end is not \
+    known yet. More values may be added.";
 
 pub(super) fn causes() -> Vec<&'static str> {
     let mut causes = vec![

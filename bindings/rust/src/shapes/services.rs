@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Word;
 
-/// The options for attaching an app. With a port, the app is an endpoint of a service.
+/// The options for attaching an app. With a port or the name of a service, it is an endpoint.
 ///
 /// The body of `POST /v1/apps/{app}`.
 ///
@@ -31,7 +31,8 @@ pub struct Registration {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = i32::MAX)))]
     pub pid: Option<i32>,
-    /// The port that clients connect to, or 0 for none. All other fields except `pid` require it.
+    /// The port that clients connect to, or 0 for none. That is the default if `service` is set. All
+    /// other fields except `pid` require one of the two.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub port: Option<u16>,
     /// The name of the service. The default is the app's name.
@@ -49,7 +50,7 @@ pub struct Registration {
     /// Key-value pairs for clients.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub meta: BTreeMap<String, String>,
-    /// The health check. The default is a TCP check of the port.
+    /// The health check. The default is a TCP check of the port, if there is one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub check: Option<Check>,
     /// Several checks, in place of the default one. The worst result counts.
@@ -185,6 +186,14 @@ pub struct Services {
 }
 
 impl Registration {
+    /// An endpoint of this service without a port, such as a worker that its peers follow.
+    pub fn of_service(name: &str) -> Registration {
+        Registration {
+            service: Some(name.to_owned()),
+            ..Registration::new(0)
+        }
+    }
+
     /// An endpoint at the member's address, with a TCP check.
     pub fn new(port: u16) -> Registration {
         Registration {

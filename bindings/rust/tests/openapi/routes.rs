@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use muster_client::shapes::{EVENT_TYPES, SHARD_EVENT_TYPES, STATES};
+use muster_client::shapes::{ENDPOINT_EVENT_TYPES, EVENT_TYPES, SHARD_EVENT_TYPES, STATES};
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -165,7 +165,9 @@ fn expand_constants(schema: &mut Value) {
     }
     schema["enum"] = match schema["enum"].as_str() {
         Some("STATES") => yaml(&STATES),
-        Some("ALL_EVENT_TYPES") => yaml(&[&EVENT_TYPES[..], &SHARD_EVENT_TYPES].concat()),
+        Some("ALL_EVENT_TYPES") => {
+            yaml(&[&EVENT_TYPES[..], &SHARD_EVENT_TYPES, &ENDPOINT_EVENT_TYPES].concat())
+        }
         Some(other) => panic!("openapi.in.yaml: add {other} to `expand_constants`"),
         None => return,
     };

@@ -45,12 +45,12 @@ pub(crate) fn all() -> BTreeMap<String, Value> {
             shapes::Apps, shapes::CallSummary, shapes::Called, shapes::Coordinator, shapes::Event,
             shapes::Evidence, shapes::Keys, shapes::LeftLedgers, shapes::Locks, shapes::Members,
             InboxLine, shapes::Probe, shapes::Problem, shapes::Reloaded, shapes::Removed,
-            shapes::Reset, shapes::Rings, shapes::Services, shapes::StatusReport<Stats>,
+            shapes::ResetReport, shapes::Rings, shapes::Services, shapes::StatusReport<Stats>,
             shapes::WrittenLedger, ResumableAppLine, ResumableLockLine, shapes::ShardEvent,
             shapes::ShardGroups, shapes::ShardLine, shapes::ShardTable, shapes::Rtt,
             shapes::History, shapes::OpenProblems, shapes::Downgrade, shapes::TagList,
             shapes::LockWaiters, shapes::Failover, shapes::RunDecision,
-            shapes::LockReport, shapes::AnswerReceipt,
+            shapes::LockReport, shapes::AnswerReceipt, shapes::EndpointEvent,
         ]
     );
     requests.into_iter().chain(responses).collect()

@@ -79,9 +79,10 @@ fn a_chunk_stops_at_its_limit_and_the_next_continues() {
 #[test]
 fn a_filter_matches_its_types_and_reset() {
     let types = Types::parse("member-left, member-suspect").expect("known");
-    assert!(types.wants("member-left") && types.wants("member-suspect") && types.wants(RESET));
-    assert!(!types.wants("member-updated"));
-    assert!(Types::all().wants("member-updated"));
+    let wants = |types: &Types, kind| types.wants(format!("id: 1.1\nevent: {kind}\n").as_bytes());
+    assert!(wants(&types, "member-left") && wants(&types, "member-suspect"));
+    assert!(wants(&types, "reset") && !wants(&types, "member-updated"));
+    assert!(wants(&Types::all(), "member-updated") && !wants(&Types::all(), "endpoint-ended"));
     assert_eq!(Types::parse("member-left,"), Err(String::new()));
     assert_eq!(Types::parse("member-lost"), Err("member-lost".to_owned()));
     let log = log(10, 5);

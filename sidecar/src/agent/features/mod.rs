@@ -29,6 +29,7 @@ pub(crate) use apps::AppSnapshot;
 pub(crate) use calls::Delivery;
 pub(crate) use history::{DismissError, RunOf};
 pub(crate) use latency::Selection;
+pub(super) use services::Runs;
 pub(crate) use services::{
     Drain, SavedServices, ServiceFailure, Serving, Write, WriteError, WriteRequest, is_local,
     local_or_loopback,

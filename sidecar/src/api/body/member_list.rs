@@ -6,9 +6,11 @@
 
 use std::vec;
 
-use muster_swim::MemberInfo;
+use muster_client::shapes::ResetReport;
+use muster_swim::{CatalogState, MemberInfo};
 
 use crate::agent::Handle;
+use crate::agent::events::Types;
 use crate::shapes::{Cursor, Members, RESET, Reset, rfc3339};
 
 /// A chunk ends once it reaches this size. The last member can exceed it by up to 8 KiB.
@@ -41,12 +43,17 @@ impl MemberList {
         MemberList::new(handle, begin, b"", wanted)
     }
 
-    /// A [`Reset`] event with all members, and the cursor after which the stream continues.
-    pub(crate) fn reset(handle: &Handle, reason: &'static str) -> (MemberList, Cursor) {
+    /// A [`Reset`] event with all members and the stream's endpoints, and the cursor after which the
+    /// stream continues.
+    pub(crate) fn reset(
+        handle: &Handle,
+        reason: &'static str,
+        types: &Types,
+    ) -> (MemberList, Cursor) {
         let cursor = handle.log().borrow().cursor();
         let clock = handle.clock();
         let (view, epoch) = agreed(handle);
-        let document = Reset {
+        let mut document = ResetReport::from(Reset {
             cursor: cursor.to_string(),
             time: rfc3339(clock.wall(clock.now())),
             kind: RESET.into(),
@@ -54,8 +61,12 @@ impl MemberList {
             epoch,
             reason: reason.into(),
             members: Vec::new(),
-        };
-        let mut begin = crate::agent::events::frame(&document.cursor, RESET, &document);
+        });
+        if types.names_endpoints() {
+            document.endpoints = Some(handle.endpoint_runs(types));
+            document.settling = handle.catalog().snapshot().state != CatalogState::Complete;
+        }
+        let mut begin = crate::agent::events::frame(&document.reset.cursor, RESET, &document);
         begin.truncate(begin.len() - crate::agent::events::FRAME_END.len());
         (
             MemberList::new(handle, begin, crate::agent::events::FRAME_END, |_| true),

@@ -19,6 +19,7 @@ use std::time::Duration;
 
 use http_body_util::Full;
 use hyper::body::{Body, Bytes, Frame, SizeHint};
+use muster_swim::CatalogState;
 use smol::Timer;
 
 use self::app::AttachedBody;
@@ -238,8 +239,16 @@ impl EventStream {
         loop {
             match &mut self.position {
                 Position::Lost(_) if !self.member_table.is_complete(&self.handle) => return None,
+                Position::Lost(_)
+                    if self.types.names_endpoints()
+                        && self.handle.catalog().snapshot().state
+                            == CatalogState::Synchronizing =>
+                {
+                    return None;
+                }
                 Position::Lost(gap) => {
-                    let (listing, cursor) = MemberList::reset(&self.handle, gap.as_str());
+                    let (listing, cursor) =
+                        MemberList::reset(&self.handle, gap.as_str(), &self.types);
                     self.position = Position::Snapshot(listing, cursor.seq);
                 }
                 Position::Snapshot(listing, then) => match listing.next_chunk() {

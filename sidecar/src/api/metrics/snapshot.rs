@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use muster_client::shapes::OpenProblem;
-use muster_client::shapes::SHARD_EVENT_TYPES;
+use muster_client::shapes::{ENDPOINT_EVENT_TYPES, SHARD_EVENT_TYPES};
 use muster_swim::{Agreement, App, LinkState, MemberInfo, Node, ShardStats, Stats, Time};
 
 use super::process;
@@ -80,7 +80,7 @@ impl Snapshot {
         let log = shared.handle.log().borrow();
         let (kept_events, kept_event_bytes) = log.kept();
         let kinds = EVENT_TYPES.into_iter().filter(|kind| *kind != RESET);
-        let kinds = kinds.chain(SHARD_EVENT_TYPES);
+        let kinds = kinds.chain(SHARD_EVENT_TYPES).chain(ENDPOINT_EVENT_TYPES);
         let events = kinds.map(|kind| (kind, log.published(kind))).collect();
         let listeners = ListenerName::ALL.map(|name| (name, shared.listeners.traffic(name).into()));
         let not_alive: Vec<_> = shared

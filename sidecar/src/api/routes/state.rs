@@ -158,8 +158,17 @@ impl Handler {
                 "since" if value == "oldest" => since = Some(self.handle.log().borrow().oldest()),
                 "since" => since = Some(cursor("since", value)?),
                 "types" => types = Types::parse(value).map_err(|word| unknown_type(&word))?,
-                _ => return Err(unknown_parameter(key, "since and types")),
+                "service" if value.is_empty() => {
+                    return Err(Problem::invalid(
+                        "service is empty; name a service, or omit it",
+                    ));
+                }
+                "service" => {}
+                _ => return Err(unknown_parameter(key, "since, types and service")),
             }
+        }
+        for (_, service) in query.iter().filter(|(key, _)| key == "service") {
+            types.add_service(service);
         }
         // A browser that reconnects repeats its original URL, and sends its position in this
         // header.

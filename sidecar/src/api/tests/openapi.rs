@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use muster_client::shapes::SHARD_EVENT_TYPES;
+use muster_client::shapes::{ENDPOINT_EVENT_TYPES, SHARD_EVENT_TYPES};
 use muster_swim::{
     AppHealth, Attachment, Instance, LedgerAnswer, LedgerId, LedgerInfo, Name, Plaintext, View,
 };
@@ -59,7 +59,7 @@ fn the_description_has_the_same_enum_values_as_the_code() {
     );
     assert_eq!(
         words("/paths/~1v1~1events/get/parameters/1/schema/items/enum"),
-        [&EVENT_TYPES[..], &SHARD_EVENT_TYPES].concat()
+        [&EVENT_TYPES[..], &SHARD_EVENT_TYPES, &ENDPOINT_EVENT_TYPES].concat()
     );
     let data = words(&format!("{schemas}/Event/properties/type/enum"));
     assert_eq!(data, EVENT_TYPES[..EVENT_TYPES.len() - 1]);

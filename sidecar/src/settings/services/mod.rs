@@ -3,7 +3,7 @@
 mod consul;
 mod directory;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use muster_swim::limits;
@@ -13,7 +13,7 @@ use toml::de::{DeTable, DeValue};
 
 use super::document::Document;
 use super::problem::{Place, Problem};
-use super::{table, values};
+use super::{literal, table, values};
 use crate::service::{FIELDS, Origin, ServiceSpec};
 
 pub(crate) use directory::ServiceFiles;
@@ -42,6 +42,39 @@ pub(super) fn from_value(
         from_table(document, (table, place), default_name, problems)
     };
     items.iter().filter_map(read).collect()
+}
+
+/// The warnings about a service of a TOML file, in which every key below `[meta]` is metadata.
+pub(super) fn doubts((spec, place): &Defined) -> Vec<Problem> {
+    let Place::File { path, .. } = place else {
+        return Vec::new();
+    };
+    let service = &spec.service;
+    let is_toml = path
+        .extension()
+        .is_none_or(|end| end != "json" && end != "hcl");
+    let keys = service
+        .meta
+        .keys()
+        .filter(|key| is_toml && FIELDS.contains(&key.as_str()));
+    let misplaced = keys.map(|key| {
+        format!(
+            "{key} is metadata here, and does not change the service; if you meant the service's \
+             {key}, move it above the header of `meta`"
+        )
+    });
+    let values = [&spec.app, &service.name].into_iter().chain(&service.tags);
+    let values = BTreeSet::from_iter(values.chain(service.meta.values()));
+    let unexpanded = values.into_iter().filter_map(|value| {
+        Some(format!(
+            "the service has the value {value:?}, and {}",
+            literal::unexpanded(value)?
+        ))
+    });
+    (misplaced
+        .chain(unexpanded)
+        .map(|text| other(place.clone(), text)))
+    .collect()
 }
 
 /// Checks the services of all files together.

@@ -122,6 +122,7 @@ impl RetainedEndpoint {
             is_retained: true,
             is_unreachable: false,
             is_listed: false,
+            is_new_run: false,
             condition: Default::default(),
         };
         Some((endpoint, Duration::from_millis(self.left_ms.into())))

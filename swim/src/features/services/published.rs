@@ -96,30 +96,36 @@ impl Published {
             .manifest
             .iter()
             .flat_map(|manifest| &manifest.contents.slots);
-        slots.zip(&self.states).filter_map(move |(slot, state)| {
-            let (Some(slot), SlotState::Up(state)) = (slot, *state) else {
-                return None;
-            };
-            let service = slot.service.as_ref();
-            let service = service.filter(|service| of.is_none_or(|of| of == service.name))?;
-            let note = match self.record.apps.get(&slot.app).map(|app| &app.state) {
-                Some(AppState::Up { note, .. }) => Arc::clone(note),
-                Some(AppState::Down(_)) | None => Arc::default(),
-            };
-            Some(Endpoint {
-                member: self.record.name.clone(),
-                member_address: self.record.addr.ip(),
-                member_tags: self.record.tags.visible(),
-                app: Arc::clone(&slot.app),
-                service: Arc::clone(service),
-                state,
-                note,
-                is_retained: false,
-                is_unreachable: self.condition.is_silent || !self.condition.standing.is_present(),
-                is_listed: false,
-                condition: self.condition,
+        let new_runs = self.record.tags.new_runs();
+        slots
+            .zip(&self.states)
+            .zip(0..)
+            .filter_map(move |((slot, state), at)| {
+                let (Some(slot), SlotState::Up(state)) = (slot, *state) else {
+                    return None;
+                };
+                let service = slot.service.as_ref();
+                let service = service.filter(|service| of.is_none_or(|of| of == service.name))?;
+                let note = match self.record.apps.get(&slot.app).map(|app| &app.state) {
+                    Some(AppState::Up { note, .. }) => Arc::clone(note),
+                    Some(AppState::Down(_)) | None => Arc::default(),
+                };
+                Some(Endpoint {
+                    member: self.record.name.clone(),
+                    member_address: self.record.addr.ip(),
+                    member_tags: self.record.tags.visible(),
+                    app: Arc::clone(&slot.app),
+                    service: Arc::clone(service),
+                    state,
+                    note,
+                    is_retained: false,
+                    is_new_run: new_runs.unbounded_shr(at) & 1 == 1,
+                    is_unreachable: self.condition.is_silent
+                        || !self.condition.standing.is_present(),
+                    is_listed: false,
+                    condition: self.condition,
+                })
             })
-        })
     }
 
     /// Whether this instance knows better than an earlier one how the app is.

@@ -172,8 +172,8 @@ impl Membership {
     fn publish_apps(&mut self, mut draft: LocalApps, cx: &mut Context<'_>) {
         let (manifest, summary) = draft.render().unzip();
         let tags = self.me.tags.with_summary(summary.as_ref());
-        let tags = self.with_profile(&tags, cx);
         self.local_apps = draft;
+        let tags = self.with_profile(&tags, cx);
         // The record of a leaving member is final.
         if self.stays(cx) && (&self.me.apps, &self.me.tags) != (&self.local_apps.apps, &tags) {
             match manifest {

@@ -41,7 +41,7 @@ impl Membership {
         }
     }
 
-    /// Adds the fields that follow from the settings, and any departure.
+    /// Adds the fields that follow from the settings and the apps, and any departure.
     pub(super) fn with_profile(&self, tags: &Tags, cx: &Context<'_>) -> Tags {
         let intent = match cx.agreed.voter().key() {
             _ if self.local_apps.is_leaving => Intent::Retires,
@@ -55,6 +55,7 @@ impl Membership {
         }
         let tags = tags.with_departure(self.departure.as_ref());
         let tags = tags.with_ephemeral(cx.config.ephemeral);
+        let tags = tags.with_new_runs(self.local_apps.new_runs());
         tags.with_profile(profile.as_ref())
     }
 
@@ -226,6 +227,10 @@ impl Membership {
                 self.me.instance = self.me.instance.next();
                 self.me.incarnation = Incarnation::default();
             }
+        }
+        if before.instance != self.me.instance {
+            self.local_apps.continue_runs();
+            self.me.tags = self.me.tags.with_new_runs(0);
         }
         self.set_own_status(Status::Alive, cx);
         self.report_own_apps(&before, cx);

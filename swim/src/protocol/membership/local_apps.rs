@@ -30,6 +30,9 @@ pub struct Registration {
     pub note: String,
     /// Whether the endpoint is being drained.
     pub is_draining: bool,
+    /// Whether its process was not attached to an earlier instance of this member. Other members
+    /// then know that an endpoint which they have retained for this app has ended.
+    pub is_new_run: bool,
 }
 
 /// A failed change leaves it in an unspecified state, so change a clone.
@@ -56,6 +59,7 @@ struct LocalEndpoint {
     checks: BTreeMap<String, CheckState>,
     reported: (AppHealth, Arc<str>),
     is_draining: bool,
+    is_new_run: bool,
 }
 
 impl Registration {
@@ -69,6 +73,7 @@ impl Registration {
             health: AppHealth::Passing,
             note: String::new(),
             is_draining: false,
+            is_new_run: false,
         }
     }
 
@@ -147,6 +152,7 @@ impl LocalApps {
             checks: registration.checks(BTreeMap::new()),
             reported: (registration.health, registration.note.as_str().into()),
             is_draining: registration.is_draining,
+            is_new_run: registration.is_new_run,
         };
         let is_recorded = !self.apps.is_unrecorded(name);
         match self.endpoint_mut(name) {
@@ -250,6 +256,7 @@ impl LocalApps {
             health: endpoint.reported.0,
             note: endpoint.reported.1.to_string(),
             is_draining: endpoint.is_draining,
+            is_new_run: endpoint.is_new_run,
         })
     }
 
@@ -293,6 +300,21 @@ impl LocalApps {
         let manifest = Manifest::new(Contents { grace_ms, slots });
         let summary = Summary::new(manifest.hash, states.into_iter());
         Some((manifest, summary))
+    }
+
+    /// A bit for each slot whose endpoint has begun in this instance.
+    pub(super) fn new_runs(&self) -> u64 {
+        let slots = self.slots.iter().zip(0..u64::BITS);
+        let new = slots.filter(|(slot, _)| matches!(slot, Some((_, Some(run))) if run.is_new_run));
+        new.fold(0, |bits, (_, at)| bits | 1 << at)
+    }
+
+    /// The process continues as a new instance, with the same apps.
+    pub(super) fn continue_runs(&mut self) {
+        let endpoints = self.slots.iter_mut().flatten();
+        for endpoint in endpoints.filter_map(|(_, endpoint)| endpoint.as_mut()) {
+            endpoint.is_new_run = false;
+        }
     }
 
     fn render_slot(

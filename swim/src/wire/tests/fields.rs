@@ -127,6 +127,17 @@ pub(super) fn samples() -> Vec<(String, Frame)> {
             },
         ),
         (
+            "pull-new-runs",
+            Frame::Pull {
+                cluster: name("muster"),
+                record: Record {
+                    tags: Tags::default().with_new_runs(0b101),
+                    ..golden::record_ipv4()
+                },
+                buckets: vec![0],
+            },
+        ),
+        (
             "pull-stopping",
             Frame::Pull {
                 cluster: name("muster"),

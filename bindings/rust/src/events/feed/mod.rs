@@ -53,6 +53,7 @@ pub enum News {
 pub(crate) struct Feed {
     pub(crate) socket: PathBuf,
     types: Option<String>,
+    services: Vec<String>,
     link: Link,
     parser: Parser,
     /// Items that were received but not yet returned.
@@ -90,6 +91,7 @@ impl Feed {
         Feed {
             socket,
             types: (!types.is_empty()).then(|| types.join(",")),
+            services: Vec::new(),
             link: Link::Down { again: now },
             parser: Parser::new(),
             news: VecDeque::new(),
@@ -101,6 +103,17 @@ impl Feed {
         }
     }
 
+    /// Adds the events of the endpoints of these services.
+    pub(crate) fn with_services(self, services: &[&str]) -> Feed {
+        let services = services.iter().map(|&name| name.to_owned()).collect();
+        Feed { services, ..self }
+    }
+
+    /// Whether the agent polls the coordinator for some of its events, while the stream is open.
+    pub(crate) fn is_polled(&self) -> bool {
+        (self.types.iter()).any(|types| types.contains("lock-") || types.contains("shard-"))
+    }
+
     /// The request for the next connection.
     pub(crate) fn request(&self) -> Request<'static> {
         let since = self
@@ -108,7 +121,8 @@ impl Feed {
             .iter()
             .map(|since| ("since", since.as_str()));
         let types = self.types.iter().map(|types| ("types", types.as_str()));
-        let parameters: Vec<(&str, &str)> = since.chain(types).collect();
+        let services = self.services.iter().map(|name| ("service", name.as_str()));
+        let parameters: Vec<(&str, &str)> = since.chain(types).chain(services).collect();
         Request::new("GET", target("/v1/events", &query(&parameters)))
     }
 

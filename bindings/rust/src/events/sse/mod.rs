@@ -2,7 +2,10 @@
 
 use std::collections::VecDeque;
 
-use crate::shapes::{Event, RESET, Reset, SHARD_EVENT_TYPES, ShardEvent};
+use crate::shapes::{
+    ENDPOINT_EVENT_TYPES, EndpointEvent, Event, RESET, Reset, ResetReport, SHARD_EVENT_TYPES,
+    ShardEvent,
+};
 
 /// An unparsed event, including any fields that a newer agent has added.
 ///
@@ -68,6 +71,38 @@ impl Message {
         let is_about_shards = SHARD_EVENT_TYPES.contains(&self.event.as_str());
         let event = is_about_shards.then(|| serde_json::from_str(&self.data));
         event.transpose()
+    }
+
+    /// Parses an `endpoint-*` event with its service and endpoint, which [`read`](Message::read)
+    /// omits. Returns `None` for other types.
+    ///
+    /// ```no_run
+    /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// use std::time::Duration;
+    /// use muster_client::{Client, News, Waited};
+    ///
+    /// let mut events = Client::find(None)?.watch_services(&["web"], None, &[])?;
+    /// while let Waited::News(News::Event(message)) = events.wait(Duration::MAX)? {
+    ///     if let Some(change) = message.endpoint_event()? {
+    ///         println!("{} {}", change.event.kind, change.endpoint.address);
+    ///     } else if let Some(report) = message.reset_report()? {
+    ///         println!("missed events; the endpoints are now {:?}", report.endpoints);
+    ///     }
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn endpoint_event(&self) -> Result<Option<EndpointEvent>, serde_json::Error> {
+        let is_about_endpoint = ENDPOINT_EVENT_TYPES.contains(&self.event.as_str());
+        let event = is_about_endpoint.then(|| serde_json::from_str(&self.data));
+        event.transpose()
+    }
+
+    /// Parses a `reset` with its endpoints, which [`read`](Message::read) omits. Returns `None` for
+    /// other types. See the example of [`endpoint_event`](Message::endpoint_event).
+    pub fn reset_report(&self) -> Result<Option<ResetReport>, serde_json::Error> {
+        let report = (self.event == RESET).then(|| serde_json::from_str(&self.data));
+        report.transpose()
     }
 }
 

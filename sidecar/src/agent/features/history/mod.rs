@@ -141,7 +141,9 @@ impl Handle {
     pub(crate) fn describe_as_known(&self, info: &MemberInfo) -> MemberReport {
         let mut member = shapes::member(info, self.clock());
         let died = (info.state == State::Dead).then(|| self.time_of_death(info));
-        if let Some(died) = died.flatten() {
+        if let Some(time) = self.time_of_state(info) {
+            member.since = time;
+        } else if let Some(died) = died.flatten() {
             member.since = member.since.min(format_time(died));
         }
         let mut report = MemberReport::from(member);

@@ -15,6 +15,9 @@ mod plan;
 mod recent;
 mod registry;
 mod reporter;
+mod runs;
+
+pub(in crate::agent) use runs::Runs;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -148,10 +151,12 @@ struct Services {
 impl Feature for Services {
     /// Copies the node's changes to the shared catalog.
     fn deliver(&mut self, handle: &Handle) {
+        handle.end_unexplained_runs();
         let updates = std::iter::from_fn(|| handle.change(Node::poll_service_update));
         let (updates, state): (Vec<_>, _) = (updates.collect(), handle.read(Node::catalog_state));
         if !updates.is_empty() || state != self.state {
             self.state = state;
+            handle.follow_runs(&updates, state);
             handle
                 .recorder()
                 .forget_ended_apps(&handle.catalog().snapshot());
@@ -269,7 +274,7 @@ impl Handle {
         let (app, mut registration) = (spec.app.clone(), self.registration(spec, &earlier));
         let mut ledger = None;
         match start {
-            Start::New => {}
+            Start::New => registration.is_new_run = true,
             Start::Stored { is_draining } => registration.is_draining = is_draining,
             Start::Resumed(snapshot) => {
                 (registration.health, registration.is_draining) =

@@ -64,8 +64,9 @@ Examples:
   muster attach -- /usr/sbin/nginx -g 'daemon off;'
   muster attach --name web --leave-on-exit --wait 30s -- ./server --port 80
   muster attach --name web --port 8080 --check http:/healthz --drain 2s -- ./server
-  muster members --app web                 list where it runs
-  muster watch --types app-up,app-down     follow when and how it ends
+  muster attach --service worker -- ./worker
+  muster members --app web          list where it runs
+  muster watch --service worker     follow when and how each worker ends
 
 Exit status: that of the command, or 128 plus the number of the signal that killed it. Otherwise 125
 if the app could not be attached, 126 if the command cannot be run, 127 if it was not found. After

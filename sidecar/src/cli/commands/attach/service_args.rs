@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::path::Path;
 use std::time::Duration;
 
-use clap::Args;
+use clap::{ArgGroup, Args};
 use humantime::{format_duration, parse_duration};
 use muster_client::shapes::{Check, Registration};
 
@@ -13,39 +13,41 @@ use crate::cli::wrapper::http_check::HttpCheckArgs;
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Service")]
+#[command(group(ArgGroup::new("endpoint").args(["port", "service"]).multiple(true)))]
 pub(crate) struct EndpointArgs {
     /// Publish the command as an endpoint of a service, on this port; 0 stands for none
     #[arg(long, value_name = "PORT")]
-    pub(crate) port: Option<u16>,
+    port: Option<u16>,
 
-    /// Name of the service [default: the name of the app or the lock]
-    #[arg(long, value_name = "NAME", requires = "port")]
+    /// Publish it as an endpoint of this service, with or without a port [default with --port: the
+    /// name of the app or the lock]
+    #[arg(long, value_name = "NAME")]
     service: Option<String>,
 
     /// IP address that clients connect to [default: the member's]
-    #[arg(long, value_name = "IP", requires = "port")]
+    #[arg(long, value_name = "IP", requires = "endpoint")]
     pub(crate) address: Option<IpAddr>,
 
     /// Host name that clients connect to, which the agent resolves
     #[arg(
         long,
         value_name = "NAME",
-        requires = "port",
+        requires = "endpoint",
         conflicts_with = "address"
     )]
     host: Option<String>,
 
     /// A tag of the endpoint; can be repeated
-    #[arg(long, value_name = "TAG", requires = "port")]
+    #[arg(long, value_name = "TAG", requires = "endpoint")]
     tag: Vec<String>,
 
     /// Metadata of the endpoint; can be repeated
-    #[arg(long, value_name = "KEY=VALUE", requires = "port", value_parser = pair)]
+    #[arg(long, value_name = "KEY=VALUE", requires = "endpoint", value_parser = pair)]
     meta: Vec<(String, String)>,
 
     /// On TERM or the stop signal, unlist the endpoint and wait this long before forwarding the
     /// signal
-    #[arg(long, value_name = "DURATION", requires = "port", value_parser = parse_duration)]
+    #[arg(long, value_name = "DURATION", requires = "endpoint", value_parser = parse_duration)]
     pub(crate) drain: Option<Duration>,
 }
 
@@ -55,24 +57,24 @@ pub(super) struct ServiceArgs {
     #[command(flatten)]
     pub(super) endpoint: EndpointArgs,
 
-    /// Health check: http:/PATH, https:/PATH, a URL, tcp, tcp:PORT or none [default: tcp]
-    #[arg(long, value_name = "CHECK", requires = "port", group = "checks")]
+    /// Health check: http:/PATH, https:/PATH, a URL, tcp, tcp:PORT or none [default with a port: tcp]
+    #[arg(long, value_name = "CHECK", requires = "endpoint", group = "checks")]
     check: Option<Check>,
 
     /// Time between checks [default: 1s]
-    #[arg(long, value_name = "DURATION", requires = "port", value_parser = parse_duration)]
+    #[arg(long, value_name = "DURATION", requires = "endpoint", value_parser = parse_duration)]
     check_interval: Option<Duration>,
 
     /// How long one check may take [default: 2s]
-    #[arg(long, value_name = "DURATION", requires = "port", value_parser = parse_duration)]
+    #[arg(long, value_name = "DURATION", requires = "endpoint", value_parser = parse_duration)]
     check_timeout: Option<Duration>,
 
     /// Failures in a row that unlist the endpoint [default: 1]
-    #[arg(long, value_name = "N", requires = "port")]
+    #[arg(long, value_name = "N", requires = "endpoint")]
     check_failures: Option<u16>,
 
     /// Successes in a row that list it [default: 1]
-    #[arg(long, value_name = "N", requires = "port")]
+    #[arg(long, value_name = "N", requires = "endpoint")]
     check_successes: Option<u16>,
 
     #[command(flatten)]
@@ -80,8 +82,13 @@ pub(super) struct ServiceArgs {
 }
 
 impl EndpointArgs {
+    /// `None` if the command is no endpoint. An agent of release 0.6 needs the 0.
+    pub(crate) fn port(&self) -> Option<u16> {
+        self.port.or(self.service.as_ref().map(|_| 0))
+    }
+
     pub(crate) fn registration(&self) -> Registration {
-        let mut registration = self.port.map(Registration::new).unwrap_or_default();
+        let mut registration = self.port().map(Registration::new).unwrap_or_default();
         (registration.service, registration.address) = (self.service.clone(), self.address);
         registration.host.clone_from(&self.host);
         (registration.tags, registration.meta) =

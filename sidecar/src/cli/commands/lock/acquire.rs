@@ -240,7 +240,7 @@ impl Waiting {
         args: &LockArgs,
         left: Option<Duration>,
     ) -> Result<Acquired, Failed> {
-        if args.endpoint.port.is_none() {
+        if args.endpoint.port().is_none() {
             return self.attempt(socket, args, left).await;
         }
         let client = AsyncClient::find(socket)?;

@@ -15,7 +15,7 @@ pub(super) struct Endpoint {
 }
 
 impl Endpoint {
-    /// `None` without `--port`. The error is what the agent would refuse later.
+    /// `None` without `--port` or `--service`. The error is what the agent would refuse later.
     pub(super) fn of(args: &LockArgs) -> Result<Option<Endpoint>, String> {
         let mut registration = args.endpoint.registration();
         if registration.port.is_none() {

@@ -185,12 +185,13 @@ pub(crate) fn run(socket: Option<&Path>, args: &LockArgs) -> Result<(), Failure>
     };
     let refused = |why| smol::block_on(not_started(NotAcquired::Refused(why), cron, socket));
     let eligibility = args.eligible.as_ref();
-    let eligibility = eligibility.map(|fields| args.health.eligibility(fields, args.endpoint.port));
+    let eligibility =
+        eligibility.map(|fields| args.health.eligibility(fields, args.endpoint.port()));
     let job = Job {
         eligibility: eligibility.transpose()?.flatten(),
         args,
         cron,
-        health: args.health.parse(args.endpoint.port)?,
+        health: args.health.parse(args.endpoint.port())?,
         endpoint: Endpoint::of(args).map_err(refused)?,
         program: Program::find(&args.command)
             .map_err(|problem| smol::block_on(cannot_run(problem)))?

@@ -3,12 +3,13 @@
 mod catch_up;
 
 use std::io::{self, Write};
+use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
 
 use clap::Args;
-use clap::builder::PossibleValuesParser;
-use muster_client::shapes::{SHARD_EVENT_TYPES, ShardEvent};
+use clap::builder::{NonEmptyStringValueParser, PossibleValuesParser};
+use muster_client::shapes::{ENDPOINT_EVENT_TYPES, EndpointEvent, SHARD_EVENT_TYPES, ShardEvent};
 use muster_client::{AsyncClient, AsyncEvents, Error, Message, News};
 use smol::Timer;
 
@@ -26,19 +27,24 @@ const FROM_LIST: &str = "0.0";
 
 const EXAMPLES: &str = "\
 The command reconnects if the agent restarts, and resumes after the last cursor. If events were
-missed, it prints a `reset` event with the current member list. The events lock-held, lock-free,
-shard-owned and shard-free are shown only if --types names them.
+missed, it prints a `reset` event with the current member list. The events of locks, shards and
+endpoints are shown only if --types names them.
+
+--service shows the events of a service's endpoints: endpoint-listed (send it work),
+endpoint-unlisted (send it none for now) and endpoint-ended (take over its work).
 
 --exec runs its command with `sh -c`, for one event at a time and in order. The event is passed as
 JSON on standard input. The environment has MUSTER_EVENT_TYPE, MUSTER_CURSOR and MUSTER_SOCKET and,
 except for `reset`, MUSTER_MEMBER_NAME, MUSTER_MEMBER_ADDR, MUSTER_VIEW and MUSTER_EPOCH. Events
-about an app also set MUSTER_APP.
+about an app or an endpoint also set MUSTER_APP, and the latter MUSTER_SERVICE and MUSTER_CAUSE.
 
-Give handlers --catch-up. It replaces a `reset` by the member-* and app-* events that were missed.
-Other types cannot be derived, so --types may then name them only together with `reset`.
+Give handlers --catch-up. It replaces a `reset` by the member-*, app-* and endpoint-* events that
+were missed. Other types cannot be derived, so --types may then name them only together with
+`reset`.
 
 Examples:
   muster watch
+  muster watch --service worker --initial          list the workers, and follow them
   muster watch --types member-dead,member-left --output json
   muster watch --types member-dead --count 1       wait until a member dies
   muster watch --types shard-owned,shard-free      follow the moves of shards
@@ -57,11 +63,15 @@ pub(crate) struct WatchArgs {
     #[arg(long, value_delimiter = ',', value_parser = event_types())]
     types: Vec<String>,
 
-    /// Replace a `reset` by the events of members and apps that were missed
+    /// Show the events of this service's endpoints; can be repeated
+    #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
+    service: Vec<String>,
+
+    /// Replace a `reset` by the events of members, apps and endpoints that were missed
     #[arg(long, conflicts_with = "since")]
     catch_up: bool,
 
-    /// Begin with member-up and app-up for the present members and apps; implies --catch-up
+    /// Begin with member-up, app-up and endpoint-listed for what is present; implies --catch-up
     #[arg(long, conflicts_with = "since")]
     initial: bool,
 
@@ -87,30 +97,51 @@ impl WatchArgs {
         self.catch_up || self.initial
     }
 
-    fn names(&self, kind: &str) -> bool {
-        self.types.iter().any(|named| named == kind)
-    }
-
-    fn shows(&self, kind: &str) -> bool {
-        !self.catches_up() || self.names(kind) || (self.types.is_empty() && kind != RESET)
-    }
-
-    /// The types to request. Catching up must know of every change that it could derive.
-    fn requested_types(&self) -> Vec<&str> {
+    /// The types that the flags name. Empty stands for the default ones.
+    fn named_types(&self) -> Vec<&str> {
         let mut types: Vec<&str> = self.types.iter().map(String::as_str).collect();
-        if self.catches_up() && !types.is_empty() {
-            types.retain(|kind| !is_derivable(kind));
-            types.extend(EVENT_TYPES.into_iter().filter(|kind| is_derivable(kind)));
+        if !self.service.is_empty() && !types.iter().any(is_of_endpoint) {
+            types.extend(ENDPOINT_EVENT_TYPES);
         }
         types
     }
 
+    fn names(&self, kind: &str) -> bool {
+        self.named_types().contains(&kind)
+    }
+
+    fn shows(&self, kind: &str) -> bool {
+        !self.catches_up() || self.names(kind) || (self.named_types().is_empty() && kind != RESET)
+    }
+
+    /// The types to request. Catching up must know of every change that it could derive.
+    fn requested_types(&self) -> Vec<&str> {
+        let mut types = self.named_types();
+        if self.catches_up() && !types.is_empty() {
+            let has_endpoints = types.iter().any(is_of_endpoint);
+            types.retain(|kind| !is_derivable(kind) && !is_of_endpoint(kind));
+            types.extend(EVENT_TYPES.into_iter().filter(|kind| is_derivable(kind)));
+            if has_endpoints {
+                types.extend(ENDPOINT_EVENT_TYPES);
+            }
+        }
+        types
+    }
+
+    async fn open(&self, client: &AsyncClient, cursor: &str) -> Result<AsyncEvents, Error> {
+        let services: Vec<&str> = self.service.iter().map(String::as_str).collect();
+        (client.service_events(&services, Some(cursor), &self.requested_types())).await
+    }
+
     /// Refuses flags with which events would be lost silently, and warns of an unexpected `reset`.
     fn check(&self) -> Result<(), Failure> {
-        if self.types.is_empty() || self.names(RESET) {
+        let types = self.named_types();
+        if types.is_empty() || self.names(RESET) {
             return Ok(());
         }
-        let other = self.types.iter().find(|kind| !is_derivable(kind));
+        let other = types
+            .iter()
+            .find(|kind| !is_derivable(kind) && !is_of_endpoint(kind));
         match (self.catches_up(), other) {
             (true, Some(kind)) => {
                 notice!(
@@ -121,8 +152,8 @@ impl WatchArgs {
             }
             (false, _) if self.exec.is_some() => notice!(
                 "if events are missed, as when the agent restarts, the command runs for `reset`, \
-                 without a member; use --catch-up to run it for the missed events of members and \
-                 apps, or add `reset` to --types if it handles that"
+                 without a member; use --catch-up to run it for the missed events of members, \
+                 apps and endpoints, or add `reset` to --types if it handles that"
             ),
             (true, None) | (false, _) => {}
         }
@@ -130,8 +161,13 @@ impl WatchArgs {
     }
 }
 
+fn is_of_endpoint(kind: &&str) -> bool {
+    ENDPOINT_EVENT_TYPES.contains(kind)
+}
+
 fn event_types() -> PossibleValuesParser {
-    PossibleValuesParser::new(EVENT_TYPES.into_iter().chain(SHARD_EVENT_TYPES))
+    let all = EVENT_TYPES.into_iter().chain(SHARD_EVENT_TYPES);
+    PossibleValuesParser::new(all.chain(ENDPOINT_EVENT_TYPES))
 }
 
 pub(crate) fn run(socket: Option<&Path>, args: &WatchArgs) -> Result<(), Failure> {
@@ -157,7 +193,9 @@ async fn follow(socket: Option<&Path>, args: &WatchArgs) -> Result<(), Failure> 
         opened => opened?,
     };
     let mut left = args.count;
-    let mut catch_up = args.catches_up().then(|| CatchUp::new(args.initial));
+    let mut catch_up = args
+        .catches_up()
+        .then(|| CatchUp::new(args.initial, &args.service));
     loop {
         let news = match &mut catch_up {
             Some(catch_up) => news_or_list(&client, &mut events, catch_up, args).await,
@@ -209,9 +247,7 @@ async fn news_or_list(
         }
         catch_up.plan_recheck();
         if events.is_connected() {
-            *events = client
-                .events(Some(FROM_LIST), &args.requested_types())
-                .await?;
+            *events = args.open(client, FROM_LIST).await?;
             catch_up.recheck_at = None;
         }
     }
@@ -235,9 +271,7 @@ async fn open(
         None if args.catches_up() => FROM_LIST.to_owned(),
         None => cursor_of(&client).await?,
     };
-    let events = client
-        .events(Some(&cursor), &args.requested_types())
-        .await?;
+    let events = args.open(&client, &cursor).await?;
     Ok((client, events))
 }
 
@@ -276,6 +310,8 @@ fn lines(message: &Message, style: Style) -> Vec<String> {
         if let Ok(reset) = serde_json::from_str::<Reset>(&message.data) {
             return reset_lines(&reset, style);
         }
+    } else if let Ok(Some(change)) = message.endpoint_event() {
+        return vec![event_line(&change.event, &endpoint_details(&change), style)];
     } else if let Ok(shards) = serde_json::from_str::<ShardEvent>(&message.data) {
         return vec![event_line(&shards.event, &shard_details(&shards), style)];
     } else if let Ok(event) = serde_json::from_str::<Event>(&message.data) {
@@ -294,6 +330,17 @@ fn loss_details(data: &str) -> String {
     let event: serde_json::Value = serde_json::from_str(data).unwrap_or_default();
     let percent = event["member"]["loss"]["percent"].as_u64();
     percent.map_or(String::new(), |percent| format!(" loss_percent={percent}"))
+}
+
+fn endpoint_details(change: &EndpointEvent) -> String {
+    let service = format!(" service={}", printable(&change.service));
+    match change.endpoint.port {
+        0 => service,
+        port => format!(
+            "{service} endpoint={}",
+            SocketAddr::new(change.endpoint.address, port)
+        ),
+    }
 }
 
 fn shard_details(event: &ShardEvent) -> String {
@@ -396,11 +443,20 @@ fn execute(command: &str, message: &Message, socket: &Path) -> Result<(), Failur
     Ok(())
 }
 
-fn variables(message: &Message) -> [(&'static str, Option<String>); 7] {
+fn variables(message: &Message) -> [(&'static str, Option<String>); 9] {
+    let change = message.endpoint_event().ok().flatten();
+    let cause = change
+        .as_ref()
+        .and_then(|change| change.event.details.cause.as_deref());
     let event: Option<Event> = serde_json::from_str(&message.data).ok();
     [
         ("MUSTER_EVENT_TYPE", Some(message.event.clone())),
         ("MUSTER_CURSOR", message.id.clone()),
+        ("MUSTER_CAUSE", cause.map(str::to_owned)),
+        (
+            "MUSTER_SERVICE",
+            change.as_ref().map(|change| change.service.clone()),
+        ),
         (
             "MUSTER_VIEW",
             event.as_ref().map(|event| event.view.to_string()),

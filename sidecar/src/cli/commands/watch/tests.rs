@@ -106,6 +106,8 @@ fn a_command_gets_the_event_in_its_environment() {
         [
             ("MUSTER_EVENT_TYPE", text("member-unreachable")),
             ("MUSTER_CURSOR", text("1.7")),
+            ("MUSTER_CAUSE", None),
+            ("MUSTER_SERVICE", None),
             ("MUSTER_VIEW", text("0")),
             ("MUSTER_EPOCH", text("0")),
             ("MUSTER_MEMBER_NAME", text("n3")),
@@ -113,8 +115,8 @@ fn a_command_gets_the_event_in_its_environment() {
             ("MUSTER_APP", None),
         ]
     );
-    assert_eq!(variables(&dead())[2], ("MUSTER_VIEW", text("17")));
-    assert_eq!(variables(&reset())[4], ("MUSTER_MEMBER_NAME", None));
+    assert_eq!(variables(&dead())[4], ("MUSTER_VIEW", text("17")));
+    assert_eq!(variables(&reset())[6], ("MUSTER_MEMBER_NAME", None));
 }
 
 #[test]

@@ -1,25 +1,28 @@
 //! `--catch-up`: replaces a `reset` by the events that were missed.
 //!
 //! `tracker` compares each member list with what was reported, which `member` and `apps` keep. A
-//! list shows only the latest instance of a member, so `verdicts` looks up the earlier ones. This
-//! module makes the requests.
+//! list shows only the latest instance of a member, so `verdicts` looks up the earlier ones.
+//! `endpoints` does the same for the endpoints of services. This module makes the requests.
 
 mod apps;
+mod endpoints;
 mod member;
 mod tracker;
 mod verdicts;
 
 use std::time::{Duration, Instant, SystemTime};
 
+use muster_client::shapes::{HistoryRecord, ResetReport};
 use muster_client::{AsyncClient, Message};
 use serde::Serialize;
 
+use self::endpoints::Endpoints;
 use self::tracker::Tracker;
 use self::verdicts::Verdicts;
 use crate::cli::Failure;
 use crate::cli::output::{messages, notice};
 use crate::cli::support::retry::wait_for_agent;
-use crate::shapes::{Details, Event, Member, RESET, Reset, rfc3339};
+use crate::shapes::{Details, Event, Member, RESET, rfc3339};
 
 /// The first and the longest interval between requests for a list that may still be incomplete.
 const FIRST_RECHECK: Duration = Duration::from_secs(1);
@@ -52,12 +55,6 @@ impl Change {
     }
 
     fn at(self, cursor: &str, time: &str, view: u64, epoch: u64) -> Message {
-        #[derive(Serialize)]
-        struct Derived {
-            #[serde(flatten)]
-            event: Event,
-            derived: bool,
-        }
         let event = Event {
             cursor: cursor.to_owned(),
             time: time.to_owned(),
@@ -67,15 +64,24 @@ impl Change {
             member: self.member,
             details: self.details,
         };
-        let document = Derived {
-            event,
-            derived: true,
-        };
-        Message {
-            id: Some(cursor.to_owned()),
-            event: self.kind.to_owned(),
-            data: serde_json::to_string(&document).expect("all map keys are strings"),
-        }
+        derived_message(&event, &event)
+    }
+}
+
+/// `document` is the `event`, or contains it.
+fn derived_message(event: &Event, document: &impl Serialize) -> Message {
+    #[derive(Serialize)]
+    struct Derived<T> {
+        #[serde(flatten)]
+        document: T,
+        derived: bool,
+    }
+    let derived = true;
+    let data = serde_json::to_string(&Derived { document, derived });
+    Message {
+        id: Some(event.cursor.clone()),
+        event: event.kind.to_string(),
+        data: data.expect("all map keys are strings"),
     }
 }
 
@@ -86,6 +92,7 @@ pub(super) struct CatchUp {
     initial: bool,
     has_list: bool,
     tracker: Tracker,
+    endpoints: Endpoints,
     verdicts: Verdicts,
     /// When `verdicts` was requested, in the format of an event's time.
     verdicts_time: String,
@@ -96,9 +103,10 @@ pub(super) struct CatchUp {
 }
 
 impl CatchUp {
-    pub(super) fn new(initial: bool) -> CatchUp {
+    pub(super) fn new(initial: bool, services: &[String]) -> CatchUp {
         CatchUp {
             initial,
+            endpoints: Endpoints::new(services),
             ..CatchUp::default()
         }
     }
@@ -111,6 +119,11 @@ impl CatchUp {
     ) -> Result<Vec<Message>, Failure> {
         if message.event == RESET {
             return self.on_reset(message, client).await;
+        }
+        if let Ok(Some(change)) = message.endpoint_event() {
+            return Ok(Vec::from_iter(
+                self.endpoints.on_event(&change).then_some(message),
+            ));
         }
         let event = match serde_json::from_str::<Event>(&message.data) {
             Ok(event) if is_derivable(&event.kind) => event,
@@ -133,18 +146,20 @@ impl CatchUp {
         message: Message,
         client: &AsyncClient,
     ) -> Result<Vec<Message>, Failure> {
-        let list: Reset = serde_json::from_str(&message.data).map_err(|error| {
+        let report: ResetReport = serde_json::from_str(&message.data).map_err(|error| {
             Failure::Message(format!(
                 "cannot read the agent's member list: {error}; use the agent's release of muster"
             ))
         })?;
         let is_first = !std::mem::replace(&mut self.has_list, true);
+        let (list, mut history) = (&report.reset, Vec::new());
         if !is_first {
             notice!("catching up with the member list of view {}", list.view);
-            self.fetch_verdicts(client).await;
+            history = self.fetch_verdicts(client).await;
         }
-        let changes = self.tracker.on_list(&list, &self.verdicts, Instant::now());
-        match self.tracker.is_settled() {
+        let changes = self.tracker.on_list(list, &self.verdicts, Instant::now());
+        let of_endpoints = self.endpoints.on_list(&report, &history);
+        match self.tracker.is_settled() && self.endpoints.is_settled() {
             true => (self.recheck_at, self.recheck_interval) = (None, Duration::ZERO),
             false => self.plan_recheck(),
         }
@@ -152,7 +167,10 @@ impl CatchUp {
             return Ok(Vec::new());
         }
         let place = |change: Change| change.at(&list.cursor, &list.time, list.view, list.epoch);
-        Ok(changes.into_iter().map(place).chain([message]).collect())
+        let mut messages = Vec::from_iter(changes.into_iter().map(place));
+        messages.extend((of_endpoints.iter()).map(|change| derived_message(&change.event, change)));
+        messages.push(message);
+        Ok(messages)
     }
 
     pub(super) fn plan_recheck(&mut self) {
@@ -160,7 +178,8 @@ impl CatchUp {
         self.recheck_at = Some(Instant::now() + self.recheck_interval);
     }
 
-    async fn fetch_verdicts(&mut self, client: &AsyncClient) {
+    /// Returns the records from which the verdicts come.
+    async fn fetch_verdicts(&mut self, client: &AsyncClient) -> Vec<HistoryRecord> {
         self.verdicts_time = rfc3339(SystemTime::now());
         let ask = async || {
             client
@@ -168,12 +187,19 @@ impl CatchUp {
                 .await
         };
         match wait_for_agent(Duration::MAX, ask).await {
-            Ok(history) => self.verdicts = Verdicts::of(history),
-            Err(error) => notice!(
-                "cannot read the history, so a member that died and has returned counts as having \
-                 left: {}",
-                messages::describe(&error)
-            ),
+            Ok(history) => {
+                self.verdicts = Verdicts::of(history.clone());
+                let incidents = history.incidents.into_iter();
+                incidents.flat_map(|incident| incident.records).collect()
+            }
+            Err(error) => {
+                notice!(
+                    "cannot read the history, so a member that died and has returned counts as \
+                     having left: {}",
+                    messages::describe(&error)
+                );
+                Vec::new()
+            }
         }
     }
 }

@@ -1,0 +1,119 @@
+//! The events of a service's endpoints.
+
+use serde::{Deserialize, Serialize};
+
+#[cfg(feature = "schema")]
+use super::schema;
+use super::{Endpoint, Event, Reset};
+
+/// The types of the events about endpoints. A stream has them only if it names one, or a service.
+pub const ENDPOINT_EVENT_TYPES: [&str; 3] =
+    ["endpoint-listed", "endpoint-unlisted", "endpoint-ended"];
+
+/// An event about an endpoint of a service. `endpoint-listed`: send it work. `endpoint-unlisted`:
+/// send it none for now. `endpoint-ended`: take over its work; this comes once for each run of the
+/// endpoint. `member` is the member on which it runs, with the instance that the run last had.
+///
+/// ```
+/// fn line(event: &muster_client::shapes::EndpointEvent) -> String {
+///     format!("{} {} {:?}", event.event.kind, event.endpoint.member, event.event.details.cause)
+/// }
+/// ```
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(feature = "schema", schemars(transform = schema::endpoint_event))]
+#[non_exhaustive]
+pub struct EndpointEvent {
+    /// The service's name.
+    // The agent filters by it without parsing the rest, so it must come first.
+    pub service: String,
+    /// The endpoint. If it has ended, this is its last state.
+    pub endpoint: Endpoint,
+    /// The fields that all events have. In JSON they are at the top level.
+    #[serde(flatten)]
+    pub event: Event,
+}
+
+/// An endpoint that has not ended, with what identifies its run.
+///
+/// See the example of [`ResetReport`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[non_exhaustive]
+pub struct EndpointRun {
+    /// The service's name.
+    pub service: String,
+    /// The endpoint.
+    pub endpoint: Endpoint,
+    /// Whether it is listed.
+    pub listed: bool,
+    /// The instance of its member to which it was last attached, if this agent has seen that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schema", schemars(transform = schema::below_2_53))]
+    pub instance: Option<u64>,
+    /// The number of that attachment.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub attachment: Option<u64>,
+    /// Whether the run has begun with that attachment, and not before a restart of its agent.
+    pub new: bool,
+}
+
+/// The `data` of a `reset` event, which reports a gap in the stream and contains the full current
+/// member list.
+///
+/// ```
+/// fn listed(report: &muster_client::shapes::ResetReport) -> usize {
+///     report.endpoints.iter().flatten().filter(|run| run.listed).count()
+/// }
+/// ```
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(feature = "schema", schemars(rename = "Reset"))]
+#[non_exhaustive]
+pub struct ResetReport {
+    /// In a stream with the events of endpoints: those endpoints that have not ended.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub endpoints: Option<Vec<EndpointRun>>,
+    /// Present and true if running endpoints may be missing, because the cluster has just formed or
+    /// regained its quorum.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub settling: bool,
+    /// The fields of release 0.1. In JSON they are at the top level.
+    #[serde(flatten)]
+    pub reset: Reset,
+}
+
+impl EndpointEvent {
+    /// For the agent, and for tests.
+    pub fn new(service: &str, endpoint: Endpoint, event: Event) -> EndpointEvent {
+        EndpointEvent {
+            service: service.to_owned(),
+            endpoint,
+            event,
+        }
+    }
+}
+
+impl EndpointRun {
+    /// For the agent, and for tests. It is not listed, and its attachment is unknown.
+    pub fn new(service: &str, endpoint: Endpoint) -> EndpointRun {
+        EndpointRun {
+            service: service.to_owned(),
+            endpoint,
+            listed: false,
+            instance: None,
+            attachment: None,
+            new: false,
+        }
+    }
+}
+
+impl From<Reset> for ResetReport {
+    fn from(reset: Reset) -> ResetReport {
+        ResetReport {
+            endpoints: None,
+            settling: false,
+            reset,
+        }
+    }
+}

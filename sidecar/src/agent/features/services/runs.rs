@@ -1,0 +1,266 @@
+//! Follows each run of an endpoint, and publishes the events `endpoint-*` (design: Services).
+//!
+//! A run is one process. It lasts over restarts of its agent, and ends when its endpoint vanishes
+//! from the catalog, or belongs to another process.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use muster_client::shapes::{EndpointEvent, EndpointRun};
+use muster_swim::{
+    App, AppDownCause, Attachment, CatalogState, Endpoint, Instance, MemberInfo, Name, Node,
+    ServiceUpdate, State, Time,
+};
+
+use crate::agent::events::Types;
+use crate::agent::handle::Handle;
+use crate::shapes::{self, Details};
+
+/// How long the end of a run waits for its cause. That can be in a manifest that is still being
+/// fetched, or in the verdict on a member that has begun to leave.
+const CAUSE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The member, the app and the service.
+type Key = (Name, Arc<str>, String);
+
+struct Run {
+    endpoint: Endpoint,
+    /// `None` while this agent has only seen it retained.
+    attached: Option<(Instance, Attachment)>,
+    /// When it vanished from the catalog, if the cause is not known yet.
+    vanished: Option<Time>,
+}
+
+#[derive(Default)]
+pub(in crate::agent) struct Runs {
+    all: BTreeMap<Key, Run>,
+    /// Those that wait for their cause, in the order in which they vanished.
+    unexplained: VecDeque<(Time, Key)>,
+    /// Until the catalog is synchronized, its changes may be old news.
+    is_publishing: bool,
+}
+
+impl Handle {
+    /// Ends the runs that have waited too long for their cause.
+    pub(super) fn end_unexplained_runs(&self) {
+        let runs = &mut *self.runs();
+        while let Some((vanished, _)) = runs.unexplained.front()
+            && self.clock().now().since(*vanished) >= CAUSE_TIMEOUT
+            && let Some((vanished, key)) = runs.unexplained.pop_front()
+        {
+            let run = runs.all.get(&key);
+            if run.is_some_and(|run| run.vanished == Some(vanished)) {
+                runs.end(&key, shapes::app_down_details(AppDownCause::Unknown), self);
+            }
+        }
+    }
+
+    /// Call this for each change of the catalog.
+    pub(super) fn follow_runs(&self, updates: &[ServiceUpdate], state: CatalogState) {
+        let runs = &mut *self.runs();
+        for update in updates {
+            runs.apply(update, self);
+        }
+        if state != CatalogState::Synchronizing && !std::mem::replace(&mut runs.is_publishing, true)
+        {
+            for run in runs.all.values().filter(|run| run.is_listed()) {
+                run.publish_listing(self);
+            }
+        }
+    }
+
+    /// Call this for each event about an app. Its endpoint may look the same for another process.
+    pub(in crate::agent) fn review_runs(&self, member: &Name, app: &Arc<str>) {
+        let runs = &mut *self.runs();
+        let first = (member.clone(), Arc::clone(app), String::new());
+        let of_app = runs.all.range(first..).map(|(key, _)| key);
+        let of_app = of_app.take_while(|key| (&key.0, &key.1) == (member, app));
+        for key in Vec::from_iter(of_app.cloned()) {
+            let run = &runs.all[&key];
+            match run.vanished {
+                Some(_) => runs.end_if_explained(&key, self),
+                None => runs.observe(run.endpoint.clone(), self),
+            }
+        }
+    }
+
+    /// The endpoints that have not ended, of the services that a stream follows.
+    pub(crate) fn endpoint_runs(&self, types: &Types) -> Vec<EndpointRun> {
+        let runs = self.runs();
+        let wanted = runs.all.iter().filter(|(key, _)| types.has_service(&key.2));
+        wanted.map(|(_, run)| run.describe()).collect()
+    }
+}
+
+impl Runs {
+    fn apply(&mut self, update: &ServiceUpdate, handle: &Handle) {
+        let endpoints = update.listing.iter().flat_map(|listing| &listing.endpoints);
+        let present = BTreeSet::from_iter(endpoints.clone().map(|one| (&one.member, &one.app)));
+        let is_gone = |key: &&Key| key.2 == update.name && !present.contains(&(&key.0, &key.1));
+        let gone: Vec<Key> = match &update.members {
+            Some(members) => {
+                let keys = members.iter().flat_map(|member| self.keys_of(member));
+                keys.filter(is_gone).cloned().collect()
+            }
+            None => self.all.keys().filter(is_gone).cloned().collect(),
+        };
+        for key in gone {
+            self.vanish(key, handle);
+        }
+        for endpoint in endpoints {
+            self.observe(endpoint.clone(), handle);
+        }
+    }
+
+    fn keys_of<'a>(&'a self, member: &'a Name) -> impl Iterator<Item = &'a Key> {
+        let later = self
+            .all
+            .range((member.clone(), Arc::default(), String::new())..);
+        later
+            .map(|(key, _)| key)
+            .take_while(move |key| key.0 == *member)
+    }
+
+    fn observe(&mut self, endpoint: Endpoint, handle: &Handle) {
+        let member = handle.read(|node| node.member(endpoint.member.as_str()));
+        let attached = member.and_then(|member| {
+            let app = member.apps.get(&endpoint.app)?;
+            (app.is_up() && !endpoint.is_retained).then_some((member.instance, app.attachment))
+        });
+        let service = endpoint.service.name.clone();
+        let key = (endpoint.member.clone(), Arc::clone(&endpoint.app), service);
+        let known = self.all.get(&key);
+        if let Some(cause) = known.and_then(|run| run.replacement(&endpoint, attached)) {
+            self.end(&key, shapes::app_down_details(cause), handle);
+        }
+        let earlier = self.all.remove(&key);
+        let run = Run {
+            endpoint,
+            attached: attached.or(earlier.as_ref().and_then(|run| run.attached)),
+            vanished: None,
+        };
+        if self.is_publishing && run.is_listed() != earlier.is_some_and(|run| run.is_listed()) {
+            run.publish_listing(handle);
+        }
+        self.all.insert(key, run);
+    }
+
+    fn vanish(&mut self, key: Key, handle: &Handle) {
+        self.end_if_explained(&key, handle);
+        if let Some(run) = self.all.get_mut(&key).filter(|run| run.vanished.is_none()) {
+            let (now, was_listed) = (handle.clock().now(), run.is_listed());
+            run.vanished = Some(now);
+            if self.is_publishing && was_listed {
+                run.publish_listing(handle);
+            }
+            self.unexplained.push_back((now, key));
+        }
+    }
+
+    fn end_if_explained(&mut self, key: &Key, handle: &Handle) {
+        let member = handle.read(|node| node.member(key.0.as_str()));
+        if let Some(cause) = self.all.get(key).and_then(|run| run.cause_of_end(member)) {
+            self.end(key, cause, handle);
+        }
+    }
+
+    fn end(&mut self, key: &Key, cause: Details, handle: &Handle) {
+        if let Some(run) = self.all.remove(key)
+            && self.is_publishing
+        {
+            run.publish("endpoint-ended", cause, handle);
+        }
+    }
+}
+
+impl Run {
+    fn is_listed(&self) -> bool {
+        self.endpoint.is_listed && self.vanished.is_none()
+    }
+
+    /// Why this run has ended, if the present endpoint of its app belongs to another one.
+    fn replacement(
+        &self,
+        present: &Endpoint,
+        attached: Option<(Instance, Attachment)>,
+    ) -> Option<AppDownCause> {
+        match (self.attached, attached) {
+            _ if self.vanished.is_some() => Some(AppDownCause::Unknown),
+            (Some(old), Some(new)) if old.0 == new.0 => {
+                (old != new).then_some(AppDownCause::Unknown)
+            }
+            (old, Some((instance, _))) if old.is_some() || self.endpoint.is_retained => present
+                .is_new_run
+                .then_some(AppDownCause::MemberReplaced { instance }),
+            (_, _) => None,
+        }
+    }
+
+    /// Why its endpoint has vanished. `None` if its member does not show that yet.
+    fn cause_of_end(&self, member: Option<MemberInfo>) -> Option<Details> {
+        let Some(member) = member else {
+            return Some(shapes::app_down_details(AppDownCause::Unknown));
+        };
+        let app = member.apps.get(&self.endpoint.app);
+        let (instance, attachment) = self.attached.unzip();
+        let cause = match (app.and_then(App::ending), member.state) {
+            (Some(ending), _) => AppDownCause::Ended(ending),
+            _ if self.endpoint.is_retained => return Some(shapes::with_cause("not-resumed")),
+            (None, State::Dead) => AppDownCause::MemberDead,
+            (None, State::Left) => AppDownCause::MemberLeft,
+            _ if instance.is_some_and(|instance| instance != member.instance) => {
+                let instance = member.instance;
+                AppDownCause::MemberReplaced { instance }
+            }
+            _ if app.map(|app| app.attachment) != attachment => AppDownCause::Unknown,
+            (None, State::Alive | State::Suspect | State::Degraded | State::Unreachable) => {
+                return None;
+            }
+        };
+        Some(shapes::app_down_details(cause))
+    }
+
+    fn publish_listing(&self, handle: &Handle) {
+        let kind = if self.is_listed() {
+            "endpoint-listed"
+        } else {
+            "endpoint-unlisted"
+        };
+        let (_, reason) = shapes::endpoint_health(&self.endpoint);
+        let cause = self.vanished.map_or(reason, |_| "ending");
+        self.publish(kind, shapes::with_cause(cause), handle);
+    }
+
+    fn publish(&self, kind: &'static str, cause: Details, handle: &Handle) {
+        let Endpoint { member, app, .. } = &self.endpoint;
+        let details = Details {
+            app: Some(app.to_string()),
+            attachment: self.attached.map(|(_, attachment)| attachment.0),
+            instance: None,
+            ..cause
+        };
+        let describe =
+            |node: &Node| shapes::event_about(kind, member, details, node, handle.clock());
+        let mut event = handle.read(describe);
+        event.member.name = member.to_string();
+        if let Some((instance, _)) = self.attached {
+            event.member.instance = instance.0;
+        }
+        let (service, endpoint) = (
+            &self.endpoint.service.name,
+            shapes::endpoint(&self.endpoint),
+        );
+        let event = EndpointEvent::new(service, endpoint, event);
+        handle.log().borrow_mut().publish_endpoint(event);
+    }
+
+    fn describe(&self) -> EndpointRun {
+        let endpoint = &self.endpoint;
+        let mut run = EndpointRun::new(&endpoint.service.name, shapes::endpoint(endpoint));
+        (run.listed, run.new) = (self.is_listed(), endpoint.is_new_run);
+        run.instance = self.attached.map(|(instance, _)| instance.0);
+        run.attachment = self.attached.map(|(_, attachment)| attachment.0);
+        run
+    }
+}
