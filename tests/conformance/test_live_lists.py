@@ -30,6 +30,18 @@ def test_lists_follow_a_join_and_a_death(cluster, drive):
     n1.await_subscribers(0)
 
 
+def test_a_list_of_members_follows_their_tags(cluster, drive):
+    [n1] = cluster(1, "--tag=role=db", "--tag=zone=a")
+    [n2] = cluster(1, "--tag=role=web", "--tag=zone=a")
+    cluster(1, "--tag=role=db", "--tag=zone=b")
+    members = drive(n1, "live-members role=db zone=a")
+    assert members.expect("list") == ["n1"]
+    n2.api.request("PUT", "/v1/tags/role", "db")
+    shows(members, "n1 n2")
+    n1.api.request("DELETE", "/v1/tags/role")
+    shows(members, "n2")
+
+
 def test_the_first_list_of_a_new_cluster_may_take_longer_than_a_request(cluster, drive):
     # An empty list is refused for the grace, whose default equals the timeout of a request.
     [n1] = cluster(1, "--restart-grace=12s")
