@@ -121,7 +121,7 @@ fn an_ephemeral_voter_keeps_its_slot_until_it_is_replaced() {
 
 #[test]
 fn voters_that_stop_in_turns_exit_promptly() {
-    for seed in seeds(0..40) {
+    for seed in all_seeds(0..20) {
         let mut cluster = Cluster::new(seed, options());
         let mut pids = agree(&mut cluster, 3, Launch::numbered);
         cluster.run_for(secs(10));

@@ -219,6 +219,7 @@ impl Participation {
         let suspects = cx.members.rings().buddies().into_iter().filter(is_suspect);
         let others: BTreeSet<Name> = suspects
             .chain(cx.agreed.other_voters(&cx.around()))
+            .chain(replaced_voters(cx))
             .collect();
         for name in others.difference(&unaware(&acked, cx)) {
             send_leave_message(name, seq, cx);
@@ -320,6 +321,21 @@ fn is_whole_cluster_stopping(since: Time, cx: &mut Context<'_>) -> bool {
     }
     cx.emit(ToMembership::AnnounceStop);
     voter.do_all_others_stop(since, &cx.around())
+}
+
+/// On the coordinator: the members that may still be handing over their vote. If it stops just after
+/// the cut that replaced one, that member would wait for it until the leave timeout.
+fn replaced_voters(cx: &Context<'_>) -> Vec<Name> {
+    if cx.agreed.leader_name().as_ref() != Some(&cx.me.name) {
+        return Vec::new();
+    }
+    let is_leaving = |member: &&Member| {
+        member.statement.status == Status::Left
+            && cx.now.since(member.since) < cx.config.leave_timeout
+            && member.statement.record.name != cx.me.name
+    };
+    let leaving = cx.members.iter().filter(is_leaving);
+    Vec::from_iter(leaving.map(|member| member.statement.record.name.clone()))
 }
 
 fn instance_of(name: &Name, cx: &Context<'_>) -> Option<Instance> {
