@@ -1,5 +1,6 @@
 //! `muster remove`: asks the coordinator to remove members.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
 
 use clap::Args;
@@ -19,7 +20,7 @@ host, or stop it so that its successor removes it. If one member is refused, the
 removed, and the exit status is 1.
 
 A dead member stays critical in Consul's API and among the Prometheus targets, and `muster doctor`
-warns about it, until it returns, is forgotten, or is removed with this command. A member with the
+warns about it, until it returns, is forgotten, or is retired with this command. A member with the
 setting `ephemeral` needs no removal.
 
 Examples:
@@ -42,7 +43,7 @@ pub(crate) struct RemoveArgs {
     #[arg(long)]
     force: bool,
 
-    /// Remove all members that the local agent has listed as dead for at least this long
+    /// Remove all members that have been dead, or unreachable outside the view, for this long
     #[arg(
         long,
         value_name = "DURATION",
@@ -55,7 +56,7 @@ pub(crate) struct RemoveArgs {
 pub(crate) async fn run(client: &AsyncClient, args: &RemoveArgs) -> Result<(), Failure> {
     let names = match args.dead_for {
         Some(time) => dead_for(client, time).await?,
-        None => args.names.clone(),
+        None => args.names.iter().cloned().collect(),
     };
     if names.is_empty() {
         notice!("no member has been dead for that long, except those that are already removed");
@@ -82,11 +83,15 @@ fn concerns_one_member(error: &Error) -> bool {
     error.is_problem("no-such-member") || error.is_problem("still-alive")
 }
 
-async fn dead_for(client: &AsyncClient, time: Duration) -> Result<Vec<String>, Failure> {
+async fn dead_for(client: &AsyncClient, time: Duration) -> Result<BTreeSet<String>, Failure> {
     let removed = client.status_report().await?.removed;
-    let dead = client.members(&[("state", "dead")]).await?.members;
+    let members = client.members(&[]).await?.members;
+    // A member that fails again while it awaits readmission gets no second verdict.
+    let dead = members.into_iter().filter(|member| {
+        member.state == "dead" || member.state == "unreachable" && member.verdict.is_none()
+    });
     let now = millis_of(SystemTime::now());
-    let due = dead.into_iter().filter(|member| {
+    let due = dead.filter(|member| {
         let since = parse_time(&member.since).unwrap_or(now);
         Duration::from_millis(now.saturating_sub(since)) >= time && !removed.contains(&member.name)
     });
