@@ -28,7 +28,7 @@ fn stop(agent: &mut Agent) {
     assert!(agent.running.wait().success());
 }
 
-fn await_verdict(voter: &Agent, name: &str, verdict: &str) {
+pub(crate) fn await_verdict(voter: &Agent, name: &str, verdict: &str) {
     wait_for(
         verdict,
         || voter.running.log(),
@@ -37,7 +37,7 @@ fn await_verdict(voter: &Agent, name: &str, verdict: &str) {
 }
 
 /// Waits for a number of runs, and returns all of them.
-fn runs(handler: &Running, count: usize) -> Vec<String> {
+pub(crate) fn runs(handler: &Running, count: usize) -> Vec<String> {
     wait_for(
         "the runs",
         || handler.stdout.get() + &handler.stderr.get(),

@@ -19,6 +19,7 @@ mod dev;
 mod dev_json;
 mod downgrade;
 mod embedded;
+mod endpoints;
 mod failover_example;
 mod handlers;
 mod handles;

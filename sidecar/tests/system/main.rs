@@ -7,5 +7,6 @@ mod https;
 mod owners;
 #[path = "../cli/seccomp.rs"]
 mod seccomp;
+mod socket;
 mod supervisor;
 mod unit;
