@@ -28,19 +28,19 @@ type appKey struct{ socket, name string }
 
 // AttachOptions makes an app an endpoint of a service.
 type AttachOptions struct {
-	// Port is the endpoint's port. The other options require it, or NoPort.
+	// Port is the endpoint's port. The other options require it, Service or NoPort.
 	Port int
-	// Service is the service's name. The default is the app's.
+	// Service is the service's name. The default is the app's. If it is set, Port may be 0.
 	Service string
 	// Address is an IP address or a host name. The default is the member's.
 	Address string
 	Tags    []string
 	Meta    map[string]string
-	// Check decides whether the endpoint is listed. The default is a TCP check of Port.
+	// Check decides whether the endpoint is listed. The default is a TCP check of Port, if any.
 	Check Check
 	// Checks are several, in place of the default one. The worst result counts.
 	Checks []Check
-	// NoPort makes the app an endpoint although Port is 0.
+	// NoPort makes the app an endpoint although Port is 0 and Service is empty.
 	NoPort bool
 }
 
@@ -136,7 +136,7 @@ func (o AttachOptions) document() any {
 	for _, c := range o.Checks {
 		wanted.Checks = append(wanted.Checks, orZero(c.document()))
 	}
-	if !o.NoPort {
+	if !o.NoPort && o.Service == "" {
 		return wanted
 	}
 	// The outer field hides the inner one, and is sent although it is zero.

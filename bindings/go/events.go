@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"iter"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -21,18 +22,27 @@ const resetCursor = "0.0"
 type WatchOptions struct {
 	// Since is the cursor after which the stream starts. By default it starts with the next event.
 	Since string
-	// Types selects these types. The events of locks and shards are sent only if they are listed.
+	// Types selects these types. The events of locks, shards and endpoints are sent only if they
+	// are listed, or selected by Services.
 	Types []string
+	// Services selects the events of these services' endpoints: [EventEndpointListed] (send it
+	// work), [EventEndpointUnlisted] (send it none for now) and [EventEndpointEnded] (take over its
+	// work). If Types has none of the three, all are added. Without Types, no others are sent.
+	Services []string
+	// Initial starts the stream with an [EventReset] that has the current state, unless Since is set.
+	Initial bool
 }
 
 // Events is a stream of events. It reconnects automatically, and resumes after the last event. If
-// events were missed, as when the agent restarts, it has an [EventReset] with all members. Only
-// one goroutine at a time may read it. Any goroutine may close it.
+// events were missed, as when the agent restarts, it has an [EventReset] with all members. In a
+// stream with the events of endpoints, that also has the Endpoints that have not ended. Only one
+// goroutine at a time may read the stream. Any goroutine may close it.
 type Events struct {
 	client        *Client
 	ctx           context.Context
 	cancel        context.CancelFunc
 	types, cursor string
+	services      []string
 	// conn is nil while the stream is reconnecting.
 	conn      *conn
 	stopClose func() bool
@@ -44,8 +54,12 @@ type Events struct {
 func (c *Client) Watch(ctx context.Context, options *WatchOptions) (*Events, error) {
 	o := orZero(options)
 	e := &Events{client: c, types: strings.Join(o.Types, ","), cursor: o.Since}
+	e.services = slices.Clone(o.Services)
+	if o.Initial {
+		e.cursor = cmp.Or(o.Since, resetCursor)
+	}
 	e.ctx, e.cancel = context.WithCancel(ctx)
-	if err := e.connect(o.Since); err != nil {
+	if err := e.connect(e.cursor); err != nil {
 		e.cancel()
 		return nil, err
 	}
@@ -104,6 +118,9 @@ func (e *Events) Close() error {
 
 func (e *Events) connect(since string) error {
 	r := newRequest("GET", "/v1/events").optional("since", since).optional("types", e.types)
+	for _, name := range e.services {
+		r = r.param("service", name)
+	}
 	r.accept = "text/event-stream"
 	conn, err := e.client.openStream(e.ctx, r)
 	if err == nil {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -30,15 +31,26 @@ type snapshot[T any] struct {
 }
 
 // LiveMembers follows the members that have not died or left, sorted by name. It waits for the
-// first complete list until ctx ends.
+// first complete list until ctx ends. Members are agents: to follow programs, use
+// [Client.LiveService].
 func (c *Client) LiveMembers(ctx context.Context) (*LiveList[Member], error) {
+	return c.LiveMembersWithTags(ctx, nil)
+}
+
+// LiveMembersWithTags is like [Client.LiveMembers], for the members that have all of these tags.
+func (c *Client) LiveMembersWithTags(
+	ctx context.Context, tags map[string]string,
+) (*LiveList[Member], error) {
+	tags = maps.Clone(tags)
 	return openLiveList(ctx, c, func(ctx context.Context, list *LiveList[Member]) error {
-		events, err := c.Watch(ctx, &WatchOptions{Since: resetCursor})
+		events, err := c.Watch(ctx, &WatchOptions{Initial: true})
 		if err != nil {
 			return err
 		}
 		defer events.Close()
 		defer events.disconnect()
+		// It is not filtered, so that a late event about an earlier instance is recognized.
+		var members []Member
 		for hasReset := false; ; {
 			switch event, err := events.read(); {
 			case err != nil:
@@ -46,10 +58,13 @@ func (c *Client) LiveMembers(ctx context.Context) (*LiveList[Member], error) {
 			case event.Type == EventReset:
 				hasReset = true
 				slices.SortFunc(event.Members, compareNames)
-				list.publish(slices.DeleteFunc(event.Members, isGone), false)
+				members = slices.DeleteFunc(event.Members, isGone)
 			case hasReset && event.Member != nil:
-				list.publish(withMember(list.Current(), *event.Member), false)
+				members = withMember(members, *event.Member)
+			default:
+				continue
 			}
+			list.publish(withTags(members, tags), false)
 		}
 	})
 }
@@ -188,6 +203,21 @@ func withMember(members []Member, member Member) []Member {
 		return slices.Concat(before, after)
 	}
 	return slices.Concat(before, []Member{member}, after)
+}
+
+// withTags selects the members that have all of the tags, without modifying the list.
+func withTags(members []Member, tags map[string]string) []Member {
+	if len(tags) == 0 {
+		return members
+	}
+	return slices.DeleteFunc(slices.Clone(members), func(member Member) bool {
+		for key, wanted := range tags {
+			if value, ok := member.Tags[key]; !ok || value != wanted {
+				return true
+			}
+		}
+		return false
+	})
 }
 
 func compareNames(a, b Member) int { return strings.Compare(a.Name, b.Name) }

@@ -50,3 +50,14 @@ func TestAHeartbeatListsAnEndpointWithoutAPort(t *testing.T) {
 	equal(t, job.Endpoints[0].Port, 0)
 	equal(t, job.Endpoints[0].Note, "late")
 }
+
+func TestALiveListHasTheMembersWithAllTags(t *testing.T) {
+	ctx, client, _ := setUp(t, "--tag=role=db")
+	list := must(client.LiveMembersWithTags(ctx, map[string]string{"role": "db", "spare": ""}))
+	defer list.Close()
+	equal(t, len(list.Current()), 0)
+	check(client.SetTag(ctx, "spare", ""))
+	eventually(t, "the member is listed", func() bool { return len(list.Current()) == 1 })
+	check(client.SetTag(ctx, "role", "web"))
+	eventually(t, "the member is not listed", func() bool { return len(list.Current()) == 0 })
+}

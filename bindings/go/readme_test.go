@@ -1,21 +1,30 @@
 package muster_test
 
 import (
+	"bufio"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"muster"
 )
 
 // aroundLeader cancels the leader's context during its work, which must stop with the lock held.
+// With an argument, it follows its peers instead.
 const aroundLeader = `package main
 
-import ("context"; "errors"; "fmt"; "muster")
+import ("context"; "errors"; "fmt"; "muster"; "os")
 
 var outer, cancel = context.WithCancel(context.Background())
 
-func main() { fmt.Print(errors.Is(lead(outer), muster.ErrLockHeld)) }
+func main() {
+	if len(os.Args) > 1 {
+		panic(followPeers(outer))
+	}
+	fmt.Print(errors.Is(lead(outer), muster.ErrLockHeld))
+}
 
 func schedule(ctx context.Context, _ uint64) error {
 	cancel()
@@ -26,8 +35,8 @@ func schedule(ctx context.Context, _ uint64) error {
 }
 `
 
-func TestTheReadmeInstallsALeaderThatObeysItsContext(t *testing.T) {
-	ctx, _, agent := setUp(t)
+func TestTheReadmeInstallsProgramsThatLeadAndFollowTheirPeers(t *testing.T) {
+	ctx, client, agent := setUp(t)
 	repository, module := t.TempDir(), t.TempDir()
 	run := func(directory, script string) {
 		command := exec.Command("sh", "-ec", script)
@@ -41,17 +50,33 @@ func TestTheReadmeInstallsALeaderThatObeysItsContext(t *testing.T) {
 	// A repository of its own has the uncommitted changes too.
 	check(os.CopyFS(filepath.Join(repository, "bindings/go"), os.DirFS(".")))
 	run(repository, "git init; git add .; git -c user.name=t -c user.email=t@t.invalid commit -m t")
-	source := aroundLeader + readmeBlock("go")
+	source := aroundLeader + readmeBlocks("go")
 	check(os.WriteFile(filepath.Join(module, "main.go"), []byte(source), 0o644))
-	run(module, "go mod init leader\n"+readmeBlock("sh")+"go mod tidy; go build")
+	run(module, "go mod init leader\n"+readmeBlocks("sh")+"go mod tidy; go build")
 
 	leader := exec.CommandContext(ctx, filepath.Join(module, "leader"))
 	leader.Env = []string{"MUSTER_SOCKET=" + agent.socket}
 	equal(t, string(must(leader.CombinedOutput())), "true")
+
+	peer := must(client.Attach(ctx, "peer", &muster.AttachOptions{Service: "worker"}))
+	defer peer.Close()
+	follower := exec.CommandContext(ctx, leader.Path, "follow")
+	follower.Env = leader.Env
+	output := bufio.NewReader(must(follower.StdoutPipe()))
+	check(follower.Start())
+	defer follower.Wait()
+	defer follower.Process.Kill()
+	equal(t, must(output.ReadString('\n')), "running n1\n")
+	check(peer.Close())
+	for must(output.ReadString('\n')) != "endpoint-ended n1 detached\n" {
+	}
 }
 
-func readmeBlock(language string) string {
-	_, rest, _ := strings.Cut(string(must(os.ReadFile("README.md"))), "```"+language+"\n")
-	block, _, _ := strings.Cut(rest, "```")
-	return block
+func readmeBlocks(language string) (blocks string) {
+	readme := string(must(os.ReadFile("README.md")))
+	for _, rest := range strings.Split(readme, "```"+language+"\n")[1:] {
+		block, _, _ := strings.Cut(rest, "```")
+		blocks += block
+	}
+	return blocks
 }

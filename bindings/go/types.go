@@ -29,6 +29,9 @@ const (
 	EventSelfReadmitted     = "self-readmitted"
 	EventShardOwned         = "shard-owned"
 	EventShardFree          = "shard-free"
+	EventEndpointListed     = "endpoint-listed"
+	EventEndpointUnlisted   = "endpoint-unlisted"
+	EventEndpointEnded      = "endpoint-ended"
 	EventReset              = "reset"
 )
 
@@ -74,11 +77,12 @@ type AppInfo struct {
 	Status int `json:"status,omitempty"`
 }
 
-// attach: The options for attaching an app. With a port, the app is an endpoint of a service.
+// attach: The options for attaching an app. With a port or the name of a service, it is an
+// endpoint.
 type attach struct {
 	// The IP address that clients connect to. The default is the member's.
 	Address string `json:"address,omitempty"`
-	// The health check. The default is a TCP check of the port.
+	// The health check. The default is a TCP check of the port, if there is one.
 	Check *check `json:"check,omitempty"`
 	// Several checks, in place of the default one. The worst result counts.
 	Checks []check `json:"checks,omitempty"`
@@ -89,7 +93,8 @@ type attach struct {
 	// A process to monitor, by its ID in the agent's PID namespace. The app ends when that process
 	// exits or the request ends.
 	PID int `json:"pid,omitempty"`
-	// The port that clients connect to, or 0 for none. All other fields except `pid` require it.
+	// The port that clients connect to, or 0 for none. That is the default if `service` is set. All
+	// other fields except `pid` require one of the two.
 	Port int `json:"port,omitempty"`
 	// The name of the service. The default is the app's name.
 	Service string `json:"service,omitempty"`
@@ -335,6 +340,22 @@ type Endpoint struct {
 	Tags []string `json:"tags"`
 	// The member's `zone` tag, or null.
 	Zone string `json:"zone"`
+}
+
+// EndpointRun: An endpoint that has not ended, with what identifies its run.
+type EndpointRun struct {
+	// The number of that attachment.
+	Attachment uint64 `json:"attachment,omitempty"`
+	// The endpoint.
+	Endpoint Endpoint `json:"endpoint"`
+	// The instance of its member to which it was last attached, if this agent has seen that.
+	Instance uint64 `json:"instance,omitempty"`
+	// Whether it is listed.
+	Listed bool `json:"listed"`
+	// Whether the run has begun with that attachment, and not before a restart of its agent.
+	New bool `json:"new"`
+	// The service's name.
+	Service string `json:"service"`
 }
 
 // Evidence: The evidence against a member.
@@ -1133,6 +1154,10 @@ type Event struct {
 	// The position in this agent's event stream: the agent's instance at startup, a dot, and the
 	// event's sequence number.
 	Cursor string `json:"cursor,omitempty"`
+	// The endpoint. If it has ended, this is its last state.
+	Endpoint *Endpoint `json:"endpoint,omitempty"`
+	// In a stream with the events of endpoints: those endpoints that have not ended.
+	Endpoints []EndpointRun `json:"endpoints,omitempty"`
 	// The number of the coordinator's term, or 0 if there is none yet.
 	Epoch uint64 `json:"epoch,omitempty"`
 	// The evidence for the decision (`member-dead` with cause `convicted`, and a `member-degraded`
@@ -1164,12 +1189,19 @@ type Event struct {
 	Recovered bool `json:"recovered,omitempty"`
 	// The view in which this member was removed (`self-removed` with cause `verdict`).
 	RemovedIn uint64 `json:"removed_in,omitempty"`
+	// The service's name.
+	Service string `json:"service,omitempty"`
+	// Present and true if running endpoints may be missing, because the cluster has just formed or
+	// regained its quorum.
+	Settling bool `json:"settling,omitempty"`
 	// The numbers of the shards.
 	Shards []int `json:"shards,omitempty"`
 	// The signal that terminated the app (`app-down` with cause `signalled`).
 	Signal string `json:"signal,omitempty"`
-	// How this agent's own probe failed (`member-suspect`): `stalled`, `cut-off`, `refused` or
-	// `replaced`.
+	// How the probes failed: this agent's own (`member-suspect`), or those behind the verdict
+	// (`member-dead` with cause `convicted`). `refused` means that the agent has crashed, `stalled`
+	// that it hangs, `cut-off` that its host does not answer, and `replaced` that another process
+	// has its address.
 	Silence string `json:"silence,omitempty"`
 	// The app's exit status (`app-down` with cause `exited`).
 	Status int `json:"status,omitempty"`

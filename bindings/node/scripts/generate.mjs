@@ -8,6 +8,12 @@ const COLUMNS = 100;
 const source = new URL("../../../sidecar/src/api/openapi.json", import.meta.url);
 const { schemas } = JSON.parse(readFileSync(source, "utf8")).components;
 
+// A program that narrows this union would not compile with a further variant. Only a stream that
+// requests the events of endpoints has them, so `Client` adds them to the type of that stream.
+const { StreamData } = schemas;
+StreamData.oneOf = StreamData.oneOf.filter(({ $ref }) => !$ref.endsWith("/EndpointEvent"));
+StreamData.description = "The `data` of an event, other than an `EndpointEvent`.";
+
 function wrap(words, first, next) {
   const lines = [first + words[0]];
   for (const word of words.slice(1)) {

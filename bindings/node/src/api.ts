@@ -57,11 +57,11 @@ export interface Apps {
   apps: Record<string, App>;
 }
 
-/** The options for attaching an app. With a port, the app is an endpoint of a service. */
+/** The options for attaching an app. With a port or the name of a service, it is an endpoint. */
 export interface Attach {
   /** The IP address that clients connect to. The default is the member's. */
   address?: string;
-  /** The health check. The default is a TCP check of the port. */
+  /** The health check. The default is a TCP check of the port, if there is one. */
   check?: Check;
   /** Several checks, in place of the default one. The worst result counts. */
   checks?: Array<Check>;
@@ -74,7 +74,10 @@ export interface Attach {
    * exits or the request ends.
    */
   pid?: number;
-  /** The port that clients connect to, or 0 for none. All other fields except `pid` require it. */
+  /**
+   * The port that clients connect to, or 0 for none. That is the default if `service` is set. All
+   * other fields except `pid` require one of the two.
+   */
   port?: number;
   /** The name of the service. The default is the app's name. */
   service?: string;
@@ -392,6 +395,63 @@ export interface Endpoint {
 }
 
 /**
+ * An event about an endpoint of a service. `endpoint-listed`: send it work. `endpoint-unlisted`:
+ * send it none for now. `endpoint-ended`: take over its work; this comes once for each run of the
+ * endpoint. `member` is the member on which it runs, with the instance that the run last had.
+ */
+export interface EndpointEvent {
+  /** The service's name. */
+  service: string;
+  /** The endpoint. If it has ended, this is its last state. */
+  endpoint: Endpoint;
+  /**
+   * The position in this agent's event stream: the agent's instance at startup, a dot, and the
+   * event's sequence number.
+   */
+  cursor: string;
+  /** When this agent learned of the event. RFC 3339, UTC, milliseconds. */
+  time: string;
+  /** The event type. More types may be added. */
+  type: "endpoint-listed" | "endpoint-unlisted" | "endpoint-ended";
+  /** The latest view that this agent had, or 0 if there was none yet. */
+  view: number;
+  /** The number of the coordinator's term, or 0 if there is none yet. */
+  epoch: bigint;
+  /** The endpoint's member. */
+  member: Member;
+  /** The endpoint's app. */
+  app: string;
+  /**
+   * For `endpoint-ended`, it is a cause of `app-down`, or `not-resumed` if the app was not attached
+   * again within `restart_grace` after its agent stopped. Otherwise it is the endpoint's `reason`,
+   * or `ending` if the cause of its end is not known yet. More values may be added.
+   */
+  cause: string;
+  /** The app's attachment number. */
+  attachment?: bigint;
+  /** The signal, with cause `signalled`. */
+  signal?: string;
+  /** The exit status, with cause `exited`. */
+  status?: number;
+}
+
+/** An endpoint that has not ended, with what identifies its run. */
+export interface EndpointRun {
+  /** The service's name. */
+  service: string;
+  /** The endpoint. */
+  endpoint: Endpoint;
+  /** Whether it is listed. */
+  listed: boolean;
+  /** Whether the run has begun with that attachment, and not before a restart of its agent. */
+  new: boolean;
+  /** The number of that attachment. */
+  attachment?: bigint;
+  /** The instance of its member to which it was last attached, if this agent has seen that. */
+  instance?: bigint;
+}
+
+/**
  * The `data` of an event. Hints (`member-suspect`, `member-unreachable`, `member-reachable`) are
  * this agent's own opinion or the voters' early finding, and can be wrong. Verdicts (`member-up`,
  * `member-dead`, `member-left`) are agreed, and are never retracted for that instance of the
@@ -466,8 +526,10 @@ export interface Event {
   /** The signal that terminated the app (`app-down` with cause `signalled`). */
   signal?: string;
   /**
-   * How this agent's own probe failed (`member-suspect`): `stalled`, `cut-off`, `refused` or
-   * `replaced`.
+   * How the probes failed: this agent's own (`member-suspect`), or those behind the verdict
+   * (`member-dead` with cause `convicted`). `refused` means that the agent has crashed, `stalled`
+   * that it hangs, `cut-off` that its host does not answer, and `replaced` that another process has
+   * its address.
    */
   silence?: "stalled" | "cut-off" | "refused" | "replaced";
   /** The app's exit status (`app-down` with cause `exited`). */
@@ -1319,6 +1381,13 @@ export interface Reset {
   reason: "other-origin" | "too-old" | "unknown";
   /** All members, sorted by name. */
   members: Array<Member>;
+  /** In a stream with the events of endpoints: those endpoints that have not ended. */
+  endpoints?: Array<EndpointRun>;
+  /**
+   * Present and true if running endpoints may be missing, because the cluster has just formed or
+   * regained its quorum.
+   */
+  settling?: boolean;
 }
 
 /** This member's position on one ring. */
@@ -1791,7 +1860,7 @@ export interface Status {
   tolerance_warnings?: Array<string>;
 }
 
-/** The `data` of an event. */
+/** The `data` of an event, other than an `EndpointEvent`. */
 export type StreamData = Event | ShardEvent | Reset;
 
 /** A piece of an incident's summary. */

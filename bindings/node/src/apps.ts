@@ -21,13 +21,16 @@ const HEALTHS = ["passing", "warning", "failing"];
 export interface AttachOptions extends RequestOptions {
   /** Makes the app an endpoint of a service. */
   port?: number | undefined;
-  /** The default is the app's name. */
+  /** Makes the app an endpoint, even without a port. The default is the app's name. */
   service?: string | undefined;
   /** An IP address or a host name. The default is the member's. */
   address?: string | undefined;
   tags?: readonly string[] | undefined;
   meta?: Record<string, string> | undefined;
-  /** `"tcp"` (the default), `"tcp:PORT"`, `"http:/PATH"`, a URL, `"none"`, or the details. */
+  /**
+   * `"tcp"` (the default if there is a port), `"tcp:PORT"`, `"http:/PATH"`, a URL, `"none"`, or the
+   * details.
+   */
   check?: string | Check | undefined;
   /** Several checks, in place of the default one. The worst result counts. */
   checks?: readonly (string | Check)[] | undefined;
@@ -87,7 +90,9 @@ export class App implements AsyncDisposable {
   private constructor(agent: Agent, readonly name: string, options: AttachOptions) {
     this.#agent = agent;
     this.#path = route`/v1/apps/${name}`;
-    this.#options = options;
+    // Agents of release 0.7 and earlier require the port.
+    const port = options.port ?? (options.service === undefined ? undefined : 0);
+    this.#options = port === options.port ? options : { ...options, port };
   }
 
   /** @internal */

@@ -48,6 +48,14 @@ export interface MembersOptions extends RequestOptions {
   consistent?: boolean | undefined;
 }
 
+export interface LiveMembersOptions extends LiveOptions {
+  /** A member must have all of them. */
+  tags?: Record<string, string> | undefined;
+}
+
+/** Maps each event type: those of endpoints to `Then`, and all others to `Else`. */
+type IfEndpoint<Type, Then, Else> = Type extends api.EndpointEvent["type"] ? Then : Else;
+
 export interface ServiceOptions extends RequestOptions {
   /** An endpoint must have all of them. */
   tags?: readonly string[] | undefined;
@@ -135,15 +143,16 @@ export class Client {
   }
 
   /**
-   * Follows the members that have not died or left, sorted by name.
+   * Follows the members that have not died or left, sorted by name. Members are agents: to follow
+   * programs, use `liveService`.
    *
    * @example
    * using members = await client.liveMembers();
    * for await (const list of members) console.log(list.map((member) => member.name));
    */
-  async liveMembers(options: LiveOptions = {}): Promise<LiveList<api.Member>> {
-    schema.check(options, schema.REQUEST);
-    return LiveList.open(this.#agent, memberSource(this.#agent), options);
+  async liveMembers(options: LiveMembersOptions = {}): Promise<LiveList<api.Member>> {
+    schema.check(options, schema.LIVE_MEMBERS);
+    return LiveList.open(this.#agent, memberSource(this.#agent, options.tags ?? {}), options);
   }
 
   async member(name: string, options: RequestOptions = {}): Promise<api.Member> {
@@ -243,9 +252,33 @@ export class Client {
    * @example
    * for await (const event of await client.watch({ types: ["member-dead"] })) console.log(event);
    */
-  async watch(options: WatchOptions = {}): Promise<Events> {
+  async watch<Type extends string = never>(
+    options: WatchOptions<Type> = {},
+  ): Promise<Events<api.StreamData | IfEndpoint<Type, api.EndpointEvent, never>>> {
     schema.check(options, schema.WATCH);
     return Events.open(this.#agent, options);
+  }
+
+  /**
+   * Like `watch`, for the endpoints of one or several services: `endpoint-listed` (send it work),
+   * `endpoint-unlisted` (send it none for now) and `endpoint-ended` (take over its work). A `reset`
+   * has the `endpoints` that have not ended. If `types` has none of the three, all are added.
+   *
+   * @example
+   * for await (const event of await client.watchServices("worker")) {
+   *   if (event.type === "endpoint-ended") console.log(event.endpoint.member, event.cause);
+   * }
+   */
+  async watchServices<Type extends string = never>(
+    names: string | readonly string[],
+    options: WatchOptions<Type> = {},
+  ): Promise<Events<api.EndpointEvent | api.Reset | IfEndpoint<Type, never, api.StreamData>>> {
+    schema.check(options, schema.WATCH);
+    const services = [names].flat();
+    if (services.length === 0 || services.some((name) => typeof name !== "string" || !name)) {
+      throw new UsageError(`the services are ${show(names)}: pass a name, or an array of names`);
+    }
+    return Events.open(this.#agent, { ...options, services });
   }
 
   /** Attaches this process as an app, so that all members learn when it starts and ends. */

@@ -1,4 +1,4 @@
-import type { StreamData } from "./api.js";
+import type { EndpointEvent, StreamData } from "./api.js";
 import { checkMilliseconds, query } from "./arguments.js";
 import { Silent, isTransient } from "./errors.js";
 import { parse } from "./json.js";
@@ -13,24 +13,35 @@ const SILENCE_MS = 40_000;
 /** Reading pauses while this many events wait for the program. */
 const READ_AHEAD = 1024;
 
-export interface WatchOptions extends RequestOptions {
+/** No agent has issued this cursor, so the stream begins with a `reset`. */
+const UNKNOWN_CURSOR = "0.0";
+
+export interface WatchOptions<Type extends string = string> extends RequestOptions {
   /** The cursor of an event or a member list, after which the stream starts. */
   since?: string | undefined;
-  /** The event types. `reset` is always sent, and those of locks and shards only if named. */
-  types?: readonly string[] | undefined;
+  /** Starts with a `reset` that has the current state, unless `since` is given. */
+  initial?: boolean | undefined;
+  /** The event types. `reset` is always sent; those of locks, shards and endpoints, if named. */
+  types?: readonly Type[] | undefined;
   /** Cancels opening the stream, and later ends the iteration. */
   signal?: AbortSignal | undefined;
+}
+
+interface StreamOptions extends WatchOptions {
+  services?: readonly string[];
 }
 
 /**
  * The agent's events. The stream reconnects, and resumes after the last event. If events were
  * lost, as when the agent restarts, it yields a `reset`. Leaving a `for await` loop closes it.
  */
-export class Events implements AsyncIterableIterator<StreamData>, Disposable {
+export class Events<Data extends StreamData | EndpointEvent = StreamData>
+  implements AsyncIterableIterator<Data>, Disposable
+{
   readonly #agent: Agent;
-  readonly #options: WatchOptions;
+  readonly #options: StreamOptions;
   readonly #reconnects: boolean;
-  readonly #queue = new Queue<StreamData>();
+  readonly #queue = new Queue<Data>();
   readonly #opened = new Deferred();
   #exchange: Exchange | undefined;
   /** For the next attempt to connect, or for the silence of the connection. */
@@ -40,23 +51,24 @@ export class Events implements AsyncIterableIterator<StreamData>, Disposable {
   #returned: string | undefined;
   #isConnected = false;
 
-  private constructor(agent: Agent, options: WatchOptions, reconnects: boolean) {
+  private constructor(agent: Agent, options: StreamOptions, reconnects: boolean) {
     this.#reconnects = reconnects;
     this.#agent = agent;
     this.#options = options;
-    this.#received = this.#returned = options.since || undefined;
+    const fallback = options.initial ? UNKNOWN_CURSOR : undefined;
+    this.#received = this.#returned = options.since || fallback;
   }
 
   /** @internal */
-  static async open(
+  static async open<Data extends StreamData | EndpointEvent = StreamData>(
     agent: Agent,
-    options: WatchOptions,
+    options: StreamOptions,
     { reconnects } = { reconnects: true },
-  ): Promise<Events> {
+  ): Promise<Events<Data>> {
     const { signal } = options;
     const ms = checkMilliseconds("timeoutMs", options.timeoutMs ?? TIMEOUT_MS);
     signal?.throwIfAborted();
-    const events = new Events(agent, options, reconnects);
+    const events = new Events<Data>(agent, options, reconnects);
     const exchange = events.#connect();
     const fail = (error: Error) => events.#end(error);
     const cancel = limit(ms, signal, () => fail(exchange.timeoutError(ms)), fail);
@@ -74,14 +86,14 @@ export class Events implements AsyncIterableIterator<StreamData>, Disposable {
     return this.#isConnected;
   }
 
-  async next(): Promise<IteratorResult<StreamData, undefined>> {
+  async next(): Promise<IteratorResult<Data, undefined>> {
     if (this.#queue.length === 0) this.#exchange?.resume();
     const next = await this.#queue.next();
     if (!next.done) this.#returned = next.value.cursor;
     return next;
   }
 
-  return(): Promise<IteratorResult<StreamData, undefined>> {
+  return(): Promise<IteratorResult<Data, undefined>> {
     this.close();
     return Promise.resolve({ done: true, value: undefined });
   }
@@ -103,7 +115,8 @@ export class Events implements AsyncIterableIterator<StreamData>, Disposable {
 
   #connect(): Exchange {
     const types = [this.#options.types ?? []].flat().join(",") || undefined;
-    const path = `/v1/events${query({ since: this.#received, types })}`;
+    const service = this.#options.services;
+    const path = `/v1/events${query({ since: this.#received, types, service })}`;
     let id: string | undefined;
     let data = "";
     const onLine = (line: string) => {
@@ -133,7 +146,7 @@ export class Events implements AsyncIterableIterator<StreamData>, Disposable {
   #onMessage(id: string | undefined, data: string): void {
     if (data !== "") {
       this.#returned = this.cursor;
-      this.#queue.push(parse(data) as StreamData);
+      this.#queue.push(parse(data) as Data);
       if (this.#queue.length >= READ_AHEAD) this.#exchange?.pause();
     }
     this.#received = id ?? this.#received;

@@ -12,6 +12,7 @@ export {
   type ConnectOptions,
   type Ledger,
   type LedgerOptions,
+  type LiveMembersOptions,
   type LiveServiceOptions,
   type MembersOptions,
   type ServiceOptions,

@@ -11,6 +11,8 @@ const KINDS = {
   "a boolean": (value: unknown) => typeof value === "boolean",
   "a function": (value: unknown) => typeof value === "function",
   "an object": isObject,
+  "an object of strings": (value: unknown) =>
+    isObject(value) && Object.values(value as object).every((it) => typeof it === "string"),
   "an array": (value: unknown) => Array.isArray(value),
   "a string or an object": (value: unknown) => typeof value === "string" || isObject(value),
   "an array of strings": (value: unknown) => [value].flat().every((it) => typeof it === "string"),
@@ -43,7 +45,14 @@ export const MEMBERS = {
   consistent: "a boolean",
 } as const;
 
-export const WATCH = { ...REQUEST, since: "a string", types: "an array of strings" } as const;
+export const LIVE_MEMBERS = { ...REQUEST, tags: "an object of strings" } as const;
+
+export const WATCH = {
+  ...REQUEST,
+  since: "a string",
+  initial: "a boolean",
+  types: "an array of strings",
+} as const;
 
 export const ATTACH = {
   ...REQUEST,

@@ -64,3 +64,16 @@ test("a heartbeat lists an endpoint without a port", async (context) => {
   const [endpoint] = (await client.service("job", { waitMs: 20_000 })).endpoints;
   assert.deepEqual([endpoint.port, endpoint.note], [0, "late"]);
 });
+
+test("a live list has the members with all tags", async (context) => {
+  const { client } = await startClient();
+  await client.setTag("role", "db");
+  const list = await client.liveMembers({ tags: { role: "db", spare: "" } });
+  context.after(() => list.close());
+  assert.equal(names(list.current), "");
+  await client.setTag("spare", "");
+  await until("the member", () => names(list.current) === "n1");
+  await client.setTag("role", "web");
+  await until("no member", () => list.current.length === 0);
+  await assert.rejects(client.liveMembers({ tags: { rack: 1 } }), { code: "usage" });
+});

@@ -65,10 +65,28 @@ describe("the package", { concurrency: true }, () => {
       const token: number = lock.token;
       const error: unknown = await failInCommonJs().catch((thrown: unknown) => thrown);
       console.log(member.name, typeof token, error instanceof Refused);`);
+    write("streams.mts", `
+      import { type Events, type WatchOptions, type api, connect } from "muster-cluster";
+      const client = await connect();
+      // A stream's type has the events of endpoints only if it requests them.
+      type Others = api.Event | api.ShardEvent | api.Reset;
+      const options: WatchOptions = {};
+      const streams: Events[] = [await client.watch(), await client.watch(options)];
+      for await (const event of streams[0]) event satisfies Others;
+      for await (const event of await client.watch({ types: ["app-down"] })) event satisfies Others;
+      for await (const event of await client.watch({ types: ["endpoint-ended", "member-dead"] })) {
+        if (event.type === "endpoint-ended") event.endpoint satisfies api.Endpoint;
+      }
+      for await (const event of await client.watchServices("web")) {
+        if (event.type !== "reset") event.endpoint satisfies api.Endpoint;
+      }
+      for await (const event of await client.watchServices("web", { types: ["member-dead"] })) {
+        if (event.type === "member-dead") event.silence satisfies string | undefined;
+      }`);
     const tsc = [join(root, "node_modules/typescript/bin/tsc"), "--strict", "--module", "node16"];
     const types = ["--typeRoots", join(root, "node_modules/@types"), "--types", "node"];
     const target = ["--target", "es2022", "--lib", "es2022", "--skipDefaultLibCheck"];
-    await run(app, "node", ...tsc, ...types, ...target, "main.mts");
+    await run(app, "node", ...tsc, ...types, ...target, "main.mts", "streams.mts");
     assert.equal(await run(app, "node", "main.mjs"), "n1 bigint true\n");
     write("mixed.mjs", `
       import { Refused } from "muster-cluster";

@@ -41,6 +41,15 @@ const report = (word, request) =>
     (error) => print("error", error.code),
   );
 
+async function stayAttached(client, name, options) {
+  const app = await client.attach(name, { ...options, signal });
+  inputs.write = (body = "") => report("written", client.writeLedger(name, body));
+  inputs.check = () => report("valid", app.checkQuorum());
+  print("attached");
+  await aborted(signal);
+  await app.close();
+}
+
 const crash = new Error("no database");
 let hasCrashed = false;
 
@@ -51,8 +60,9 @@ const commands = {
     }
   },
 
-  async "live-members"(client) {
-    for await (const members of await client.liveMembers({ signal })) {
+  async "live-members"(client, ...pairs) {
+    const tags = Object.fromEntries(pairs.map((pair) => pair.split("=")));
+    for await (const members of await client.liveMembers({ tags, signal })) {
       print("list", ...members.map(({ name }) => name));
     }
   },
@@ -78,20 +88,31 @@ const commands = {
   async watch(client) {
     const events = await client.watch({ signal });
     print("ready");
-    for await (const { type, member, members } of events) {
+    for await (const { type, member, members, silence } of events) {
       if (type === "reset") print("reset", ...members.map(({ name }) => name));
       else print("event", type, ...(member ? [member.name, member.instance] : []));
+      if (silence) print("silence", type, member.name, silence);
     }
   },
 
-  async attach(client, name, port) {
-    const app = await client.attach(name, { port: Number(port), check: "none", signal });
-    inputs.write = (body = "") => report("written", client.writeLedger(name, body));
-    inputs.check = () => report("valid", app.checkQuorum());
-    print("attached");
-    await aborted(signal);
-    await app.close();
+  async "watch-services"(client, ...names) {
+    for await (const event of await client.watchServices(names, { initial: true, signal })) {
+      if (event.type === "reset") {
+        for (const { service, endpoint, listed } of event.endpoints) {
+          print("run", service, endpoint.member, endpoint.app, listed ? "listed" : "unlisted");
+        }
+        print("reset");
+      } else {
+        const { type, service, endpoint, cause } = event;
+        const ending = [event.status ?? event.signal ?? []].flat();
+        print(type, service, endpoint.member, endpoint.app, cause, ...ending);
+      }
+    }
   },
+
+  attach: (client, name, port) => stayAttached(client, name, { port: Number(port), check: "none" }),
+
+  join: (client, name, service) => stayAttached(client, name, { service }),
 
   async service(client, name) {
     const { endpoints } = await client.service(name, { waitMs: 20_000 });

@@ -3,17 +3,17 @@ import { Events } from "../events.js";
 import type { Agent } from "../transport/agent.js";
 import type { Source } from "./list.js";
 
-/** No agent has issued this cursor, so the stream begins with a `reset`. */
-const UNKNOWN_CURSOR = "0.0";
-
-export function memberSource(agent: Agent): Source<Member> {
+export function memberSource(agent: Agent, tags: Record<string, string>): Source<Member> {
+  const wanted = Object.entries(tags);
+  const hasTags = (member: Member) => wanted.every(([key, value]) => member.tags[key] === value);
   return async function* (signal) {
-    const options = { since: UNKNOWN_CURSOR, timeoutMs: Infinity, signal };
+    const options = { initial: true, timeoutMs: Infinity, signal };
+    // It is not filtered, so that a late event about an earlier instance is recognized.
     let items: Member[] | undefined;
     for await (const event of await Events.open(agent, options, { reconnects: false })) {
       if (event.type === "reset") items = event.members.filter(isPresent);
       else if (items && "member" in event) items = withMember(items, event.member);
-      if (items) yield { items, isStale: false };
+      if (items) yield { items: items.filter(hasTags), isStale: false };
     }
   };
 }

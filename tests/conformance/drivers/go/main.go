@@ -33,6 +33,7 @@ var commands = map[string]func(context.Context) error{
 	"members": members, "watch": watch, "attach": attach, "service": service, "takeover": takeover,
 	"lock": lock, "try-lock": tryLock, "shards": shards, "call": call, "answer": answer,
 	"live-members": liveMembers, "live-service": liveService, "burst": burst,
+	"watch-services": watchServices, "join": join,
 }
 
 func main() {
@@ -195,12 +196,58 @@ func watch(ctx context.Context) error {
 			words = append(words, event.Member.Name, event.Member.Instance)
 		}
 		fmt.Println(words...)
+		if event.Silence != "" {
+			fmt.Println("silence", event.Type, event.Member.Name, event.Silence)
+		}
 	}
 	return nil
 }
 
+func watchServices(ctx context.Context) error {
+	events, err := client.Watch(ctx, &muster.WatchOptions{Services: os.Args[2:], Initial: true})
+	if err != nil {
+		return err
+	}
+	for event, err := range events.All() {
+		if err != nil {
+			return err
+		}
+		if event.Type == muster.EventReset {
+			printRuns(event.Endpoints)
+			continue
+		}
+		words := []any{event.Type, event.Service, event.Endpoint.Member, event.Endpoint.App, event.Cause}
+		switch event.Cause {
+		case "exited":
+			words = append(words, event.Status)
+		case "signalled":
+			words = append(words, event.Signal)
+		}
+		fmt.Println(words...)
+	}
+	return nil
+}
+
+func printRuns(runs []muster.EndpointRun) {
+	for _, run := range runs {
+		state := "unlisted"
+		if run.Listed {
+			state = "listed"
+		}
+		fmt.Println("run", run.Service, run.Endpoint.Member, run.Endpoint.App, state)
+	}
+	fmt.Println("reset")
+}
+
 func attach(ctx context.Context) error {
-	options := &muster.AttachOptions{Port: number(3), Check: muster.Check{None: true}}
+	return stayAttached(ctx, &muster.AttachOptions{Port: number(3), Check: muster.Check{None: true}})
+}
+
+func join(ctx context.Context) error {
+	return stayAttached(ctx, &muster.AttachOptions{Service: os.Args[3]})
+}
+
+func stayAttached(ctx context.Context, options *muster.AttachOptions) error {
 	app, err := client.Attach(ctx, os.Args[2], options)
 	if err != nil {
 		return err
@@ -223,7 +270,12 @@ func service(ctx context.Context) error {
 }
 
 func liveMembers(ctx context.Context) error {
-	list, err := client.LiveMembers(ctx)
+	tags := map[string]string{}
+	for _, tag := range os.Args[2:] {
+		key, value, _ := strings.Cut(tag, "=")
+		tags[key] = value
+	}
+	list, err := client.LiveMembersWithTags(ctx, tags)
 	if err != nil {
 		return err
 	}
