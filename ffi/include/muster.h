@@ -49,6 +49,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
+/* A cursor with which an event stream begins with a reset, which has the current state. */
+#define MUSTER_SNAPSHOT "0.0"
+
 /*
  The result of a function. The numbers are stable: more may be added, but none changes its
  meaning.
@@ -252,6 +255,18 @@ typedef enum {
    Events may have been missed. This event contains the full current member list.
    */
   MUSTER_KIND_RESET = 17,
+  /*
+   An endpoint is listed: send it work.
+   */
+  MUSTER_KIND_ENDPOINT_LISTED = 18,
+  /*
+   An endpoint is failing, drained, degraded or unreachable: send it no work for now.
+   */
+  MUSTER_KIND_ENDPOINT_UNLISTED = 19,
+  /*
+   An endpoint has ended: take over its work. This comes once for each run of the endpoint.
+   */
+  MUSTER_KIND_ENDPOINT_ENDED = 20,
 } muster_kind;
 
 /*
@@ -382,7 +397,8 @@ typedef enum {
    */
   MUSTER_OPTION_ATTACHMENT = 15,
   /*
-   Endpoint, text: the name of its service, by default that of the app.
+   Endpoint, text: the name of its service, by default that of the app. Event stream,
+   repeatable: another service to watch.
    */
   MUSTER_OPTION_SERVICE = 16,
   /*
@@ -402,7 +418,8 @@ typedef enum {
    */
   MUSTER_OPTION_CHECK_TIMEOUT_MS = 20,
   /*
-   Endpoint, live service, text, repeatable: a tag that the endpoint has.
+   Endpoint, live service, text, repeatable: a tag that the endpoint has. Live members: a tag
+   that the member has, as `KEY=VALUE`.
    */
   MUSTER_OPTION_TAG = 21,
   /*
@@ -1137,7 +1154,8 @@ void muster_outcome_free(muster_outcome *outcome);
 
 /*
  Like `muster_client_attach`, for an app that is an endpoint of a service. It is listed while
- its check passes.
+ its check passes. With `port` 0 it has no port and no default check, as suits a worker that
+ its peers follow with `muster_client_watch_service`.
  */
 muster_status muster_client_register(const muster_client *client,
                                      const char *app,
@@ -1182,7 +1200,7 @@ size_t muster_endpoints_count(const muster_endpoints *endpoints);
 const muster_endpoint *muster_endpoints_at(const muster_endpoints *endpoints, size_t index);
 
 /*
- Frees a list of endpoints. Accepts NULL.
+ Frees a list of endpoints. Do not free an event's list. Accepts NULL.
  */
 void muster_endpoints_free(muster_endpoints *endpoints);
 
@@ -1190,6 +1208,16 @@ void muster_endpoints_free(muster_endpoints *endpoints);
  Returns the endpoints as a JSON array, including the fields that have no getter.
  */
 const char *muster_endpoints_json(const muster_endpoints *endpoints);
+
+/*
+ Returns the name of the endpoint's service.
+ */
+const char *muster_endpoint_service(const muster_endpoint *endpoint);
+
+/*
+ Returns whether the endpoint is listed, which means that it should get work.
+ */
+bool muster_endpoint_is_listed(const muster_endpoint *endpoint);
 
 /*
  Returns the member on which the endpoint runs.
@@ -1207,7 +1235,7 @@ const char *muster_endpoint_app(const muster_endpoint *endpoint);
 const char *muster_endpoint_address(const muster_endpoint *endpoint);
 
 /*
- Returns the port that clients connect to.
+ Returns the port that clients connect to, or 0 if it has none.
  */
 uint16_t muster_endpoint_port(const muster_endpoint *endpoint);
 
@@ -1233,7 +1261,8 @@ const char *muster_endpoint_meta(const muster_endpoint *endpoint, const char *ke
 
 /*
  Keeps a list of the members that have not died or left, also across restarts of the agent.
- Never blocks: the list is empty until its first change.
+ Never blocks: the list is empty until its first change. `MUSTER_OPTION_TAG` selects members
+ by tag. If a key is repeated, any of its values matches.
  */
 muster_status muster_client_live_members(const muster_client *client,
                                          const muster_options *options,
@@ -1694,6 +1723,19 @@ muster_status muster_client_watch(const muster_client *client,
                                   muster_error **error);
 
 /*
+ Like `muster_client_watch`, for the endpoints of a service. If `types` is NULL, the stream
+ has only their events and resets. Pass `MUSTER_SNAPSHOT` as `since` to begin with a reset
+ that has the current endpoints. Each `MUSTER_OPTION_SERVICE` adds another service.
+ */
+muster_status muster_client_watch_service(const muster_client *client,
+                                          const char *service,
+                                          const char *since,
+                                          const char *types,
+                                          const muster_options *options,
+                                          muster_events **events,
+                                          muster_error **error);
+
+/*
  Returns a descriptor for poll, epoll, select or any event loop. It is readable when
  `muster_events_next` can make progress, and stays the same across reconnects. The stream
  owns it: do not read from it or close it. Returns -1 in a child after `fork`.
@@ -1793,8 +1835,22 @@ const muster_member *muster_event_member(const muster_event *event);
 const muster_members *muster_event_members(const muster_event *event);
 
 /*
+ For an event about an endpoint, returns that endpoint, borrowed from the event. If it has
+ ended, this is its last state. Otherwise returns NULL.
+ */
+const muster_endpoint *muster_event_endpoint(const muster_event *event);
+
+/*
+ For a reset in a stream with the events of endpoints, returns all that have not ended,
+ listed or not, borrowed from the event. Otherwise returns NULL. If the event's detail
+ `settling` is present, running endpoints may still be missing.
+ */
+const muster_endpoints *muster_event_endpoints(const muster_event *event);
+
+/*
  Returns a field of the event's JSON document as a string, for example `cause`, `app`,
- `status` or `reason`. Returns NULL if the field is absent, null, an array or an object.
+ `status`, `signal`, `silence` or `reason`. Returns NULL if the field is absent, null, an
+ array or an object.
  */
 const char *muster_event_detail(const muster_event *event, const char *name);
 
@@ -1927,6 +1983,25 @@ const char *muster_member_tag_key(const muster_member *member, size_t index);
 const char *muster_member_tag_value(const muster_member *member, size_t index);
 
 /*
+ Returns the number of the member's apps, including those that have ended.
+ */
+size_t muster_member_app_count(const muster_member *member);
+
+/*
+ Returns the name of the app at `index`, or NULL if the index is out of range. Apps are
+ sorted by name and start at index 0.
+ */
+const char *muster_member_app_name(const muster_member *member, size_t index);
+
+/*
+ Returns a field of an app as a string: `state` (`up` or `down`), `attachment`, `health`,
+ `note`, `ended`, `status` or `signal`. Returns NULL if the app or the field is absent.
+ */
+const char *muster_member_app_detail(const muster_member *member,
+                                     const char *app,
+                                     const char *name);
+
+/*
  Returns whether the member is a voter.
  */
 bool muster_member_is_voter(const muster_member *member);
@@ -1943,7 +2018,7 @@ bool muster_member_is_self(const muster_member *member);
 int64_t muster_member_rtt_us(const muster_member *member);
 
 /*
- Returns the full JSON document, including the fields that have no getter, such as `apps`.
+ Returns the full JSON document, including the fields that have no getter, such as `loss`.
  */
 const char *muster_member_json(const muster_member *member);
 

@@ -473,6 +473,16 @@ public:
                       .release());
   }
 
+  // Like watch(), for the endpoints of a service. If `since` is MUSTER_SNAPSHOT, it begins with a
+  // reset that has the current endpoints.
+  events watch_service(const std::string &service, const std::string &since = {},
+                       const std::string &types = {}, const options &given = {}) const {
+    using handle = owner<muster_events, muster_events_free>;
+    return events(detail::made<handle>(muster_client_watch_service, get(), detail::whole(service),
+                                       detail::text(since), detail::text(types), given.get())
+                      .release());
+  }
+
   muster::coordinator coordinator(milliseconds timeout = milliseconds{10000}) const {
     return detail::made<muster::coordinator>(muster_client_coordinator, get(),
                                              std::int64_t{timeout.count()});

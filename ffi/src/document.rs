@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use muster_client::Message;
 use serde_json::Value;
 
+use crate::handles::live::{Endpoint, Endpoints};
 use crate::text::Text;
 
 /// The type of an event. The numbers are stable, and more may be added.
@@ -48,6 +49,12 @@ pub enum EventKind {
     SelfReadmitted = 16,
     /// Events may have been missed. This event contains the full current member list.
     Reset = 17,
+    /// An endpoint is listed: send it work.
+    EndpointListed = 18,
+    /// An endpoint is failing, drained, degraded or unreachable: send it no work for now.
+    EndpointUnlisted = 19,
+    /// An endpoint has ended: take over its work. This comes once for each run of the endpoint.
+    EndpointEnded = 20,
 }
 
 /// A member's state, as the local agent sees it. The numbers are stable, and more may be added.
@@ -98,6 +105,8 @@ pub struct Event {
     pub(crate) epoch: u64,
     pub(crate) member: Option<Member>,
     pub(crate) members: Option<Members>,
+    pub(crate) endpoint: Option<Endpoint>,
+    pub(crate) endpoints: Option<Endpoints>,
     pub(crate) details: BTreeMap<String, Text>,
     pub(crate) json: Text,
 }
@@ -116,10 +125,18 @@ pub struct Member {
     pub(crate) since: Text,
     pub(crate) zone: Option<Text>,
     pub(crate) tags: Vec<(Text, Text)>,
+    pub(crate) apps: Vec<App>,
     pub(crate) voter: bool,
     pub(crate) is_self: bool,
     pub(crate) rtt_us: Option<u64>,
     pub(crate) json: Text,
+}
+
+/// An app of a member.
+#[derive(Debug)]
+pub(crate) struct App {
+    pub(crate) name: Text,
+    pub(crate) details: BTreeMap<String, Text>,
 }
 
 /// The members that matched a query, sorted by name.
@@ -153,6 +170,11 @@ impl Event {
         let member = (!member.is_null()).then(|| Member::parse(member));
         let is_reset = kind == EventKind::Reset;
         let members = is_reset.then(|| Members::parse(&document, Text::default()));
+        let is_listed = kind == EventKind::EndpointListed;
+        let is_of_endpoint =
+            is_listed || matches!(kind, EventKind::EndpointUnlisted | EventKind::EndpointEnded);
+        let endpoint = is_of_endpoint.then(|| Endpoint::parse(&document, is_listed));
+        let runs = document["endpoints"].as_array().filter(|_| is_reset);
         Ok(Event {
             kind,
             type_name,
@@ -162,6 +184,8 @@ impl Event {
             epoch: number(&document, "epoch")?,
             member: member.transpose()?,
             members: members.transpose()?,
+            endpoint: endpoint.transpose()?,
+            endpoints: runs.map(|runs| Endpoints::parse_runs(runs)).transpose()?,
             details: details(&document),
             json: Text::new(data),
         })
@@ -178,6 +202,11 @@ impl Member {
                 Text::new(value.as_str().unwrap_or_default()),
             )
         };
+        let apps = document["apps"].as_object().into_iter().flatten();
+        let app = |(name, fields): (&String, &Value)| App {
+            name: Text::new(&**name),
+            details: details(fields),
+        };
         Ok(Member {
             name: text(document, "name")?,
             addr: text(document, "addr")?,
@@ -190,6 +219,7 @@ impl Member {
             since: text(document, "since")?,
             zone: document["zone"].as_str().map(Text::new),
             tags: tags.map(tag).collect(),
+            apps: apps.map(app).collect(),
             voter: document["voter"].as_bool().unwrap_or_default(),
             is_self: document["self"].as_bool().unwrap_or_default(),
             rtt_us: document["rtt_us"].as_u64(),
@@ -228,7 +258,7 @@ impl Coordinator {
     }
 }
 
-fn text(document: &Value, field: &str) -> Result<Text, String> {
+pub(crate) fn text(document: &Value, field: &str) -> Result<Text, String> {
     let found = document[field].as_str();
     found
         .map(Text::new)
@@ -244,7 +274,7 @@ fn missing_field(field: &str, kind: &str) -> String {
     format!("the field {field:?} is missing or is not {kind}")
 }
 
-/// The event's scalar fields, as strings.
+/// The scalar fields of an event or an app, as strings.
 fn details(document: &Value) -> BTreeMap<String, Text> {
     let fields = document.as_object().into_iter().flatten();
     let shown = fields.filter_map(|(name, value)| {
@@ -278,6 +308,9 @@ fn kind_of(type_name: &str) -> EventKind {
         "self-removed" => EventKind::SelfRemoved,
         "self-readmitted" => EventKind::SelfReadmitted,
         "reset" => EventKind::Reset,
+        "endpoint-listed" => EventKind::EndpointListed,
+        "endpoint-unlisted" => EventKind::EndpointUnlisted,
+        "endpoint-ended" => EventKind::EndpointEnded,
         _ => EventKind::Other,
     }
 }

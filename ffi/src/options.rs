@@ -43,7 +43,8 @@ pub enum OptionId {
     Copies = 14,
     /// Finding a ledger: only that of this attachment of its app.
     Attachment = 15,
-    /// Endpoint, text: the name of its service, by default that of the app.
+    /// Endpoint, text: the name of its service, by default that of the app. Event stream,
+    /// repeatable: another service to watch.
     Service = 16,
     /// Endpoint, text: its IP address, by default that of the member.
     Address = 17,
@@ -53,7 +54,8 @@ pub enum OptionId {
     CheckIntervalMs = 19,
     /// Endpoint: how long one check may take, 2 s by default.
     CheckTimeoutMs = 20,
-    /// Endpoint, live service, text, repeatable: a tag that the endpoint has.
+    /// Endpoint, live service, text, repeatable: a tag that the endpoint has. Live members: a tag
+    /// that the member has, as `KEY=VALUE`.
     Tag = 21,
     /// Endpoint, text, repeatable: metadata, as `KEY=VALUE`.
     Meta = 22,

@@ -27,11 +27,12 @@ impl Events {
     /// agent is listening.
     pub(crate) fn open(
         client: &Client,
+        services: &[&str],
         since: Option<&str>,
         types: Option<&str>,
     ) -> Result<Events, Failure> {
         let types: Vec<&str> = types.into_iter().collect();
-        let events = client.agent.watch(since, &types)?;
+        let events = client.agent.watch_services(services, since, &types)?;
         Ok(Events {
             origin: Origin::here(),
             socket: client.agent.socket().to_owned(),

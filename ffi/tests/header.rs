@@ -166,7 +166,7 @@ fn the_header_has_each_comment_in_full() {
 
 /// The symbols that were added after the first release, by symbol version. The dynamic linker
 /// refuses to start a program that uses one of them with an older library.
-const LATER: [(&str, &[&str]); 6] = [
+const LATER: [(&str, &[&str]); 7] = [
     ("MUSTER_0_1", &["muster_events_wake"]),
     (
         "MUSTER_0_2",
@@ -333,6 +333,19 @@ const LATER: [(&str, &[&str]); 6] = [
             "muster_lock_delete_ledger",
             "muster_lock_read_ledger",
             "muster_lock_write_ledger",
+        ],
+    ),
+    (
+        "MUSTER_0_7",
+        &[
+            "muster_client_watch_service",
+            "muster_endpoint_is_listed",
+            "muster_endpoint_service",
+            "muster_event_endpoint",
+            "muster_event_endpoints",
+            "muster_member_app_count",
+            "muster_member_app_detail",
+            "muster_member_app_name",
         ],
     ),
 ];

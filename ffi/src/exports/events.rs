@@ -3,6 +3,8 @@ use std::ffi::c_char;
 use crate::client::{Client, Response};
 use crate::document::{Event, EventKind, Member, Members};
 use crate::guard::{Out, export, lend};
+use crate::handles::live::{Endpoint, Endpoints};
+use crate::options::{OptionId, Options};
 use crate::stream::Events;
 use crate::text::pointer;
 
@@ -26,7 +28,28 @@ export! {
         events: Out<'_, Events>,
     ) -> Status {
         let (since, types) = (since.optional()?, types.optional()?);
-        events.put(Events::open(client, since, types)?);
+        events.put(Events::open(client, &[], since, types)?);
+        Ok(())
+    }
+
+    /// Like `muster_client_watch`, for the endpoints of a service. If `types` is NULL, the stream
+    /// has only their events and resets. Pass `MUSTER_SNAPSHOT` as `since` to begin with a reset
+    /// that has the current endpoints. Each `MUSTER_OPTION_SERVICE` adds another service.
+    fn muster_client_watch_service(
+        client: Option<&Client>,
+        service: *const c_char,
+        since: *const c_char,
+        types: *const c_char,
+        options: *const Options,
+        events: Out<'_, Events>,
+    ) -> Status {
+        let mut options = options;
+        let others = options.texts(OptionId::Service);
+        options.finish()?;
+        let mut services = vec![service.non_empty()?];
+        services.extend(others.iter().map(String::as_str));
+        let (since, types) = (since.optional()?, types.optional()?);
+        events.put(Events::open(client, &services, since, types)?);
         Ok(())
     }
 
@@ -132,8 +155,22 @@ export! {
         lend(event.members.as_ref())
     }
 
+    /// For an event about an endpoint, returns that endpoint, borrowed from the event. If it has
+    /// ended, this is its last state. Otherwise returns NULL.
+    fn muster_event_endpoint(event: Option<&Event>) -> *const Endpoint {
+        lend(event.endpoint.as_ref())
+    }
+
+    /// For a reset in a stream with the events of endpoints, returns all that have not ended,
+    /// listed or not, borrowed from the event. Otherwise returns NULL. If the event's detail
+    /// `settling` is present, running endpoints may still be missing.
+    fn muster_event_endpoints(event: Option<&Event>) -> *const Endpoints {
+        lend(event.endpoints.as_ref())
+    }
+
     /// Returns a field of the event's JSON document as a string, for example `cause`, `app`,
-    /// `status` or `reason`. Returns NULL if the field is absent, null, an array or an object.
+    /// `status`, `signal`, `silence` or `reason`. Returns NULL if the field is absent, null, an
+    /// array or an object.
     fn muster_event_detail(event: Option<&Event>, name: *const c_char) -> *const c_char {
         pointer(event.details.get(name.required()?))
     }

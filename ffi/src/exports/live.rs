@@ -8,7 +8,8 @@ use crate::options::Options;
 
 export! {
     /// Keeps a list of the members that have not died or left, also across restarts of the agent.
-    /// Never blocks: the list is empty until its first change.
+    /// Never blocks: the list is empty until its first change. `MUSTER_OPTION_TAG` selects members
+    /// by tag. If a key is repeated, any of its values matches.
     fn muster_client_live_members(
         client: Option<&Client>,
         options: *const Options,
@@ -73,13 +74,13 @@ export! {
 
     /// Returns a descriptor that is readable when `muster_live_service_wait` has a result.
     fn muster_live_service_fd(list: Option<&LiveService>) -> i32 {
-        list.0.descriptor()?
+        list.list.descriptor()?
     }
 
     /// Waits until the list has changed since the previous wait. The first complete list is the
     /// first change. Only one thread should wait. An error does not end the list.
     fn muster_live_service_wait(list: Option<&LiveService>, timeout_ms: i64) -> Status {
-        list.0.wait(timeout_ms)
+        list.list.wait(timeout_ms)
     }
 
     /// Returns a snapshot without waiting for the agent. Free it with `muster_endpoints_free`.
@@ -93,17 +94,17 @@ export! {
 
     /// Returns false before the first list, and while this is only the last known one.
     fn muster_live_service_is_fresh(list: Option<&LiveService>) -> bool {
-        !list.0.get()?.is_stale()
+        !list.list.get()?.is_stale()
     }
 
     /// Returns `MUSTER_STATUS_OK` if the list is fresh, and otherwise why it is not.
     fn muster_live_service_check(list: Option<&LiveService>) -> Status {
-        list.0.check()
+        list.list.check()
     }
 
     /// Stops the updates. Waits on any thread then return `MUSTER_STATUS_ENDED`.
     fn muster_live_service_cancel(list: Option<&LiveService>) -> () {
-        list.0.get()?.cancel();
+        list.list.get()?.cancel();
     }
 
     /// Frees a live list. Its snapshots stay valid. Accepts NULL.

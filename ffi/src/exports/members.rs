@@ -129,6 +129,29 @@ export! {
         pointer(member.tags.get(index).map(|(_, value)| value))
     }
 
+    /// Returns the number of the member's apps, including those that have ended.
+    fn muster_member_app_count(member: Option<&Member>) -> usize {
+        member.apps.len()
+    }
+
+    /// Returns the name of the app at `index`, or NULL if the index is out of range. Apps are
+    /// sorted by name and start at index 0.
+    fn muster_member_app_name(member: Option<&Member>, index: usize) -> *const c_char {
+        pointer(member.apps.get(index).map(|app| &app.name))
+    }
+
+    /// Returns a field of an app as a string: `state` (`up` or `down`), `attachment`, `health`,
+    /// `note`, `ended`, `status` or `signal`. Returns NULL if the app or the field is absent.
+    fn muster_member_app_detail(
+        member: Option<&Member>,
+        app: *const c_char,
+        name: *const c_char,
+    ) -> *const c_char {
+        let (app, name) = (app.required()?, name.required()?);
+        let found = member.apps.iter().find(|known| known.name.as_str() == app);
+        pointer(found.and_then(|app| app.details.get(name)))
+    }
+
     /// Returns whether the member is a voter.
     fn muster_member_is_voter(member: Option<&Member>) -> bool {
         member.voter
@@ -145,7 +168,7 @@ export! {
         member.rtt_us.and_then(|rtt| i64::try_from(rtt).ok()).unwrap_or(-1)
     }
 
-    /// Returns the full JSON document, including the fields that have no getter, such as `apps`.
+    /// Returns the full JSON document, including the fields that have no getter, such as `loss`.
     fn muster_member_json(member: Option<&Member>) -> *const c_char {
         member.json.as_ptr()
     }

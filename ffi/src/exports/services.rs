@@ -9,7 +9,8 @@ use crate::text::pointer;
 
 export! {
     /// Like `muster_client_attach`, for an app that is an endpoint of a service. It is listed while
-    /// its check passes.
+    /// its check passes. With `port` 0 it has no port and no default check, as suits a worker that
+    /// its peers follow with `muster_client_watch_service`.
     fn muster_client_register(
         client: Option<&Client>,
         app: *const c_char,
@@ -56,7 +57,7 @@ export! {
         lend(endpoints.all.get(index))
     }
 
-    /// Frees a list of endpoints. Accepts NULL.
+    /// Frees a list of endpoints. Do not free an event's list. Accepts NULL.
     fn muster_endpoints_free(endpoints: Option<Box<Endpoints>>) -> () {
         drop(endpoints);
     }
@@ -64,6 +65,16 @@ export! {
     /// Returns the endpoints as a JSON array, including the fields that have no getter.
     fn muster_endpoints_json(endpoints: Option<&Endpoints>) -> *const c_char {
         endpoints.json.as_ptr()
+    }
+
+    /// Returns the name of the endpoint's service.
+    fn muster_endpoint_service(endpoint: Option<&Endpoint>) -> *const c_char {
+        endpoint.service.as_ptr()
+    }
+
+    /// Returns whether the endpoint is listed, which means that it should get work.
+    fn muster_endpoint_is_listed(endpoint: Option<&Endpoint>) -> bool {
+        endpoint.is_listed
     }
 
     /// Returns the member on which the endpoint runs.
@@ -81,7 +92,7 @@ export! {
         endpoint.address.as_ptr()
     }
 
-    /// Returns the port that clients connect to.
+    /// Returns the port that clients connect to, or 0 if it has none.
     fn muster_endpoint_port(endpoint: Option<&Endpoint>) -> u16 {
         endpoint.port
     }

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use muster_client::{LiveList, shapes};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::Local;
 use crate::client::Client;
-use crate::document::{Member, Members};
+use crate::document::{Member, Members, text};
 use crate::failure::{Failure, Status};
 use crate::options::{Given, OptionId};
 use crate::text::Text;
@@ -20,9 +20,12 @@ pub struct LiveMembers(pub(crate) Local<LiveList<shapes::Member>>);
 
 /// The listed endpoints of a service.
 #[derive(Debug)]
-pub struct LiveService(pub(crate) Local<LiveList<shapes::Endpoint>>);
+pub struct LiveService {
+    name: String,
+    pub(crate) list: Local<LiveList<shapes::Endpoint>>,
+}
 
-/// A snapshot of a [`LiveService`].
+/// A snapshot of a [`LiveService`], or the endpoints of a reset.
 #[derive(Debug)]
 pub struct Endpoints {
     pub(crate) all: Vec<Endpoint>,
@@ -32,6 +35,8 @@ pub struct Endpoints {
 /// One app of a service on one member.
 #[derive(Debug)]
 pub struct Endpoint {
+    pub(crate) service: Text,
+    pub(crate) is_listed: bool,
     pub(crate) member: Text,
     pub(crate) app: Text,
     pub(crate) address: Text,
@@ -62,8 +67,11 @@ impl<T: Clone + PartialEq + Send + Sync + 'static> Local<LiveList<T>> {
 }
 
 impl LiveMembers {
-    pub(crate) fn start(client: &Client, options: Given) -> Result<LiveMembers, Failure> {
-        let list = options.into_client(client)?.start_live_members()?;
+    pub(crate) fn start(client: &Client, mut options: Given) -> Result<LiveMembers, Failure> {
+        let tags = options.pairs(OptionId::Tag)?;
+        let tags = Vec::from_iter(tags.iter().map(|(key, value)| (&**key, &**value)));
+        let client = options.into_client(client)?;
+        let list = client.start_live_members_with_tags(&tags)?;
         Ok(LiveMembers(Local::new("live list", list)))
     }
 
@@ -96,22 +104,50 @@ impl LiveService {
         let list = options
             .into_client(client)?
             .start_live_service(name, &parameters)?;
-        Ok(LiveService(Local::new("live list", list)))
+        Ok(LiveService {
+            name: name.to_owned(),
+            list: Local::new("live list", list),
+        })
     }
 
     pub(crate) fn current(&self) -> Result<Endpoints, Failure> {
-        let current = self.0.get()?.current();
+        let current = self.list.get()?.current();
+        let convert = |endpoint: &shapes::Endpoint| {
+            Endpoint::new(&self.name, endpoint.clone(), endpoint.health != "failing")
+        };
         Ok(Endpoints {
-            all: current.iter().cloned().map(Endpoint::new).collect(),
+            all: current.iter().map(convert).collect(),
             json: Text::new(json!(*current).to_string()),
         })
     }
 }
 
+impl Endpoints {
+    /// Parses the `endpoints` of a reset.
+    pub(crate) fn parse_runs(runs: &[Value]) -> Result<Endpoints, String> {
+        let parse = |run: &Value| Endpoint::parse(run, run["listed"] == true);
+        let endpoints = Value::from_iter(runs.iter().map(|run| run["endpoint"].clone()));
+        Ok(Endpoints {
+            all: runs.iter().map(parse).collect::<Result<_, _>>()?,
+            json: Text::new(endpoints.to_string()),
+        })
+    }
+}
+
 impl Endpoint {
-    fn new(endpoint: shapes::Endpoint) -> Endpoint {
+    /// Parses the fields `service` and `endpoint` of an event or a run.
+    pub(crate) fn parse(document: &Value, is_listed: bool) -> Result<Endpoint, String> {
+        let service = text(document, "service")?;
+        let endpoint = serde_json::from_value(document["endpoint"].clone())
+            .map_err(|error| format!("the field \"endpoint\" is invalid ({error})"))?;
+        Ok(Endpoint::new(service.as_str(), endpoint, is_listed))
+    }
+
+    fn new(service: &str, endpoint: shapes::Endpoint, is_listed: bool) -> Endpoint {
         let meta = endpoint.meta.into_iter();
         Endpoint {
+            service: Text::new(service),
+            is_listed,
             member: Text::new(endpoint.member),
             app: Text::new(endpoint.app),
             address: Text::new(endpoint.address.to_string()),

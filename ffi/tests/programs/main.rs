@@ -180,6 +180,11 @@ fn an_endpoint_is_registered_listed_and_drained() {
 }
 
 #[test]
+fn peers_are_listed_unlisted_and_ended() {
+    run_with_agent("peers.c", &["--tag=role=db"]);
+}
+
+#[test]
 fn a_worker_owns_releases_and_leaves_shards() {
     run_with_agent("shards.c", &[]);
 }
@@ -278,6 +283,28 @@ fn the_c_examples_join_watch_and_leave() {
         .expect("run the program");
     assert!(!refused.status.success());
     assert!(String::from_utf8_lossy(&refused.stderr).contains("there is no such file"));
+}
+
+#[test]
+fn the_c_example_reports_a_killed_peer() {
+    let folder = TestDir::new();
+    let (variant, agent) = (usual_variant(), Agent::start(&folder, "n1"));
+    let source = Path::new("../bindings/c/examples/peers.c");
+    let program = build(source, variant, folder.path());
+    let start = |app: &str| {
+        let mut command = command(&program, variant);
+        Running::start(command.arg(app).env("MUSTER_SOCKET", &agent.socket))
+    };
+    let await_text = |running: &Running, wanted: &str| {
+        let printed = || running.stdout.get();
+        wait_for(wanted, printed, || printed().contains(wanted).then_some(()));
+    };
+    let mut first = start("first");
+    await_text(&first, "first on n1");
+    let second = start("second");
+    await_text(&second, "running: first on n1\n");
+    first.kill();
+    await_text(&second, "endpoint-ended: first on n1 (lost)\n");
 }
 
 #[test]
@@ -382,11 +409,12 @@ fn the_readme_programs_are_short_and_work_despite_signals() {
     let folder = TestDir::new();
     let agent = Agent::start(&folder, "n1");
     for (limit, wanted) in [
+        (22, "n1"),
         (15, "leading with"),
         (15, "stopping job"),
         (25, "working on"),
     ] {
-        let text = blocks.next().expect("the README has three programs");
+        let text = blocks.next().expect("the README has four programs");
         assert!(text.lines().count() <= limit, "{text}");
         let source = folder.path().join("readme.c");
         fs::write(&source, format!("{README_PRELUDE}{text}")).expect("write temporary files");

@@ -15,10 +15,12 @@ from protocol import (
     reporting_outcome,
     reporting_refusal,
     say,
+    say_endpoint_news,
     say_endpoints,
     say_event,
     say_members,
     seconds,
+    tags_of,
 )
 
 working, crashing = asyncio.Event(), asyncio.Event()
@@ -35,6 +37,18 @@ async def watch(client: aio.Client) -> None:
         say("ready")
         async for event in events:
             say_event(event)
+
+
+async def watch_services(client: aio.Client, *services: str) -> None:
+    async with client.watch(service=services, snapshot=True) as events:
+        async for event in events:
+            say_endpoint_news(event)
+
+
+async def join(client: aio.Client, app: str, service: str) -> None:
+    async with await client.attach(app, service=service):
+        say("attached")
+        await asyncio.Future()
 
 
 async def attach(client: aio.Client, name: str, port: str) -> None:
@@ -59,8 +73,8 @@ async def service(client: aio.Client, name: str) -> None:
         say("endpoint", endpoint.member, endpoint.port)
 
 
-async def live_members(client: aio.Client) -> None:
-    async with client.live_members() as live:
+async def live_members(client: aio.Client, *tags: str) -> None:
+    async with client.live_members(tags=tags_of(tags)) as live:
         async for members in live.updates():
             say_members(members)
 

@@ -93,12 +93,35 @@ static void print_event(const muster_event *event) {
         printf(" %s", muster_member_name(muster_members_at(list, index)));
     }
     puts("");
+    const char *silence = muster_event_detail(event, "silence");
+    if (silence != NULL) {
+        printf("silence %s %s %s\n", muster_event_type(event), muster_member_name(member), silence);
+    }
 }
 
-static void watch(void) {
-    muster_events *events = NULL;
-    must(muster_client_watch(client, NULL, NULL, &events, &error));
-    puts("ready");
+static void print_peer(const char *word, const muster_endpoint *endpoint) {
+    printf("%s %s %s %s", word, muster_endpoint_service(endpoint), muster_endpoint_member(endpoint),
+           muster_endpoint_app(endpoint));
+}
+
+static void print_endpoint_news(const muster_event *event) {
+    if (muster_event_kind(event) == MUSTER_KIND_RESET) {
+        const muster_endpoints *runs = muster_event_endpoints(event);
+        for (size_t index = 0; index < muster_endpoints_count(runs); index++) {
+            const muster_endpoint *endpoint = muster_endpoints_at(runs, index);
+            print_peer("run", endpoint);
+            puts(muster_endpoint_is_listed(endpoint) ? " listed" : " unlisted");
+        }
+        puts("reset");
+        return;
+    }
+    print_peer(muster_event_type(event), muster_event_endpoint(event));
+    const char *ending = muster_event_detail(event, "status");
+    ending = ending != NULL ? ending : muster_event_detail(event, "signal");
+    printf(" %s %s\n", muster_event_detail(event, "cause"), ending != NULL ? ending : "");
+}
+
+static void follow(muster_events *events, void (*print)(const muster_event *)) {
     while (!is_stopped) {
         muster_event *event = NULL;
         muster_status status = muster_events_next(events, &event, &error);
@@ -107,15 +130,35 @@ static void watch(void) {
             continue;
         }
         must(status);
-        print_event(event);
+        print(event);
         muster_event_free(event);
     }
     muster_events_free(events);
 }
 
-static void live_members(void) {
+static void watch(void) {
+    muster_events *events = NULL;
+    must(muster_client_watch(client, NULL, NULL, &events, &error));
+    puts("ready");
+    follow(events, print_event);
+}
+
+static void watch_services(char **names) {
+    for (char **other = names + 1; *other != NULL; other++) {
+        must(muster_options_set_text(options, MUSTER_OPTION_SERVICE, *other, &error));
+    }
+    muster_events *events = NULL;
+    must(muster_client_watch_service(client, *names, MUSTER_SNAPSHOT, NULL, options, &events,
+                                     &error));
+    follow(events, print_endpoint_news);
+}
+
+static void live_members(char **tags) {
+    for (; *tags != NULL; tags++) {
+        must(muster_options_set_text(options, MUSTER_OPTION_TAG, *tags, &error));
+    }
     muster_live_members *live = NULL;
-    must(muster_client_live_members(client, NULL, &live, &error));
+    must(muster_client_live_members(client, options, &live, &error));
     for (; !is_stopped; next_order(muster_live_members_fd(live))) {
         if (is_ready(muster_live_members_wait(live, 0, &error))) {
             muster_members *list = NULL;
@@ -210,7 +253,6 @@ static void use_lock_ledger(const muster_lock *lock, const char *order) {
 
 static void attach(const char *app, uint16_t port) {
     muster_attached *attached = NULL;
-    must(muster_options_set_text(options, MUSTER_OPTION_CHECK, "none", &error));
     must(muster_client_register(client, app, port, options, TIMEOUT_MS, &attached, &error));
     puts("attached");
     while (!is_stopped) {
@@ -455,14 +497,20 @@ int main(int argc, char **argv) {
         members();
     } else if (is(command, "watch")) {
         watch();
+    } else if (is(command, "watch-services")) {
+        watch_services(argv + 2);
+    } else if (is(command, "join")) {
+        must(muster_options_set_text(options, MUSTER_OPTION_SERVICE, argv[3], &error));
+        attach(argv[2], 0);
     } else if (is(command, "attach")) {
+        must(muster_options_set_text(options, MUSTER_OPTION_CHECK, "none", &error));
         attach(argv[2], (uint16_t)number(argv[3]));
     } else if (is(command, "service")) {
         service(argv[2]);
     } else if (is(command, "takeover")) {
         take_over();
     } else if (is(command, "live-members")) {
-        live_members();
+        live_members(argv + 2);
     } else if (is(command, "live-service")) {
         live_service(argv[2]);
     } else if (is(command, "lock")) {

@@ -14,10 +14,12 @@ from protocol import (
     reporting_outcome,
     reporting_refusal,
     say,
+    say_endpoint_news,
     say_endpoints,
     say_event,
     say_members,
     seconds,
+    tags_of,
 )
 
 stopping, working, crashing = threading.Event(), threading.Event(), threading.Event()
@@ -49,6 +51,18 @@ def watch(client: muster.Client) -> None:
             say_event(event)
 
 
+def watch_services(client: muster.Client, *services: str) -> None:
+    with client.watch(service=services, snapshot=True) as events:
+        for event in events:
+            say_endpoint_news(event)
+
+
+def join(client: muster.Client, app: str, service: str) -> None:
+    with client.attach(app, service=service):
+        say("attached")
+        stopping.wait()
+
+
 def attach(client: muster.Client, name: str, port: str) -> None:
     def write(body: str) -> None:
         with reporting_refusal():
@@ -71,8 +85,8 @@ def service(client: muster.Client, name: str) -> None:
         say("endpoint", endpoint.member, endpoint.port)
 
 
-def live_members(client: muster.Client) -> None:
-    with client.live_members() as live:
+def live_members(client: muster.Client, *tags: str) -> None:
+    with client.live_members(tags=tags_of(tags)) as live:
         for members in live.updates():
             say_members(members)
 

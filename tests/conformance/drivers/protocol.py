@@ -75,3 +75,19 @@ def say_event(event: muster.Event) -> None:
         say("reset", *(member.name for member in event.members))
     else:
         say("event", event.raw["type"], *([event.member.name, event.member.instance] if event.member else []))
+    if event.member and event.silence:
+        say("silence", event.type, event.member.name, event.silence)
+
+
+def say_endpoint_news(event: muster.Event) -> None:
+    if isinstance(event, muster.Reset):
+        for run in event.endpoints:
+            say("run", run.service, run.endpoint.member, run.endpoint.app, "listed" if run.listed else "unlisted")
+        return say("reset")
+    assert isinstance(event, muster.EndpointEvent), event
+    ending = [detail for detail in (event.status, event.signal) if detail is not None]
+    say(event.type, event.service, event.endpoint.member, event.endpoint.app, event.cause, *ending)
+
+
+def tags_of(pairs: Iterable[str]) -> dict[str, str]:
+    return dict(pair.split("=", 1) for pair in pairs)

@@ -18,13 +18,16 @@ from ._quorum import QuorumCheck
 from ._retries import RETRY_DELAY
 from ._shard_threads import Handler, Work, Worker
 from ._waiting import LEDGER_TIMEOUT, LONG_TIMEOUT, TIMEOUT, Bell, Closing, Deadline, Waits, ask
-from .errors import Broken, Closed, MusterError, VersionMismatch, WrongUse
+from .errors import Broken, Closed, MusterError, UsageError, VersionMismatch, WrongUse
 
 T = TypeVar("T")
 Path = Union[str, bytes, "os.PathLike[str]"]
 
 #: The timeout for detaching an app, in seconds.
 DETACH_TIMEOUT = 1.0
+
+#: The cursor with which a stream begins with a reset.
+SNAPSHOT_CURSOR = "0.0"
 
 
 class Client(Closing):
@@ -85,15 +88,17 @@ class Client(Closing):
         operation = _operations.members(state, tags, app, at_least, consistent, timeout)
         return self._ask(operation, timeout)
 
-    def live_members(self, *, timeout: Optional[float] = TIMEOUT) -> LiveList[model.Member]:
-        """Returns a live list of the members that have not died or left, sorted by name. Waits up
-        to ``timeout`` seconds until it is complete.
+    def live_members(
+        self, *, tags: Optional[Mapping[str, str]] = None, timeout: Optional[float] = TIMEOUT
+    ) -> LiveList[model.Member]:
+        """Returns a live list of the members that have not died or left and have all ``tags``,
+        sorted by name. Waits up to ``timeout`` seconds until it is complete.
 
         >>> with Client(SOCKET).live_members() as members:
         ...     [member.name for member in members.current]
         ['n1']
         """
-        return LiveList(follow_members(self._handle), self._waits, timeout)
+        return LiveList(follow_members(self._handle, tags), self._waits, timeout)
 
     def member(self, name: str, *, timeout: Optional[float] = TIMEOUT) -> model.Member:
         """Looks up a member by name."""
@@ -157,12 +162,30 @@ class Client(Closing):
         return self._ask(_operations.anything(method, path, body, content_type), timeout)
 
     def watch(
-        self, *, since: Optional[str] = None, types: "Optional[str | Iterable[str]]" = None
+        self,
+        *,
+        service: "Optional[str | Iterable[str]]" = None,
+        snapshot: bool = False,
+        since: Optional[str] = None,
+        types: "Optional[str | Iterable[str]]" = None,
     ) -> "Events":
         """Opens an event stream. It starts after the cursor ``since``. Without one, it has begun
         when this method returns, which waits up to a second for the agent. ``types`` selects the
-        event types."""
-        return Events(self._handle, since, types, self._waits)
+        event types.
+
+        With ``service``, one name or several, it yields an ``EndpointEvent`` when an endpoint is
+        listed, is unlisted or ends, and only those other events that ``types`` names. With
+        ``snapshot``, it begins with a ``Reset``, which has the current members and endpoints.
+
+        >>> client = Client(SOCKET)
+        >>> with client.watch(service="worker", types="endpoint-ended") as events:
+        ...     with client.attach("w1", service="worker"):
+        ...         _ = client.service("worker", wait=10)
+        ...     event = next(events)
+        >>> event.endpoint.app, event.cause
+        ('w1', 'detached')
+        """
+        return Events(self._handle, since, types, self._waits, service=service, snapshot=snapshot)
 
     def call(
         self,
@@ -263,7 +286,7 @@ class Client(Closing):
 
     def left_ledgers(
         self, *, timeout: Optional[float] = LEDGER_TIMEOUT
-    ) -> List[model.LeftLedger]:
+    ) -> model.LeftLedgers:
         """Lists the orphaned ledgers: those whose writers are gone, and that are not yet
         deleted."""
         return self._ask(_operations.left_ledgers(), timeout)
@@ -466,11 +489,11 @@ class Client(Closing):
         """Attaches this process as an app, so that all members are notified when it starts and when
         it ends. Keep a reference to the result: the app ends without one.
 
-        With a ``port``, the app is an endpoint of ``service``, which defaults to the app's name.
-        Port 0 stands for none, and ``checks`` takes several checks.
-        ``address`` is an IP address or a host name, by default the member's. The endpoint is listed while its
-        ``check`` passes: ``"tcp"`` (the default), ``"tcp:PORT"``, ``"http:/PATH"``,
-        ``"http://IP:PORT/PATH"``, ``"none"``, or a ``Check``.
+        With a ``service`` or a ``port``, the app is an endpoint of that service, which defaults to
+        the app's name. ``address`` is an IP address or a host name, by default the member's. The
+        endpoint is listed while its ``check`` passes: ``"tcp"`` (the default if there is a port),
+        ``"tcp:PORT"``, ``"http:/PATH"``, ``"http://IP:PORT/PATH"``, ``"none"``, or a ``Check``.
+        ``checks`` takes several.
         """
         body = _services.registration(port, service, address, tags, meta, check, checks)
         return App(self._handle, app, timeout, self._waits, body)
@@ -565,15 +588,21 @@ class Events(Closing):
         since: Optional[str],
         types: "Optional[str | Iterable[str]]",
         waits: Optional[Waits] = None,
+        *,
+        service: "Optional[str | Iterable[str]]" = None,
+        snapshot: bool = False,
     ) -> None:
         self._waits = waits or Waits()
-        handle = _lib.call_for_handle(
-            "muster_events",
-            _lib.lib.muster_client_watch,
-            client,
-            _lib.c_string(since),
-            _lib.types_of(types),
-        )
+        if snapshot:
+            if since:
+                raise UsageError("a snapshot starts at the present: pass either snapshot or since")
+            since = SNAPSHOT_CURSOR
+        watch, arguments = _lib.lib.muster_client_watch, [_lib.c_string(since), _lib.types_of(types)]
+        if service is not None:
+            first, *others = _services.names(service)
+            options = _lib.options(("SERVICE", name) for name in others)
+            watch, arguments = _lib.lib.muster_client_watch_service, [_lib.c_string(first), *arguments, options]
+        handle = _lib.call_for_handle("muster_events", watch, client, *arguments)
         self._owned = _lib.Owned("event stream", handle)
         # A signal handler may raise after any call. So an event stays in `_slot` until it is in
         # `_ready`, and no call comes between taking it from there and returning it to the program.

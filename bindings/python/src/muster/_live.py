@@ -7,7 +7,7 @@ import json
 import threading
 import weakref
 from dataclasses import dataclass
-from typing import Any, Callable, Generator, Generic, Iterator, Optional, Tuple, TypeVar
+from typing import Any, Callable, Generator, Generic, Iterator, Mapping, Optional, Tuple, TypeVar
 
 from . import _lib, _operations, _services, model
 from ._waiting import Bell, Closing, Deadline, Waits
@@ -55,8 +55,9 @@ class Source(Generic[T]):
         self._function("cancel")(self._handle)
 
 
-def follow_members(client: Any) -> Source[model.Member]:
-    return Source(client, "live_members", "members", model.member_of, _lib.ffi.NULL)
+def follow_members(client: Any, tags: Optional[Mapping[str, str]]) -> Source[model.Member]:
+    options = _lib.options(("TAG", f"{key}={value}") for key, value in _services.member_tags(tags).items())
+    return Source(client, "live_members", "members", model.member_of, options)
 
 
 def follow_service(client: Any, name: str, query: _services.Query) -> Source[model.Endpoint]:

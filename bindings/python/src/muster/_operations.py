@@ -230,7 +230,7 @@ def write_ledger(
     return Operation("PUT", path, model.written_ledger_of, bytes_of(body))
 
 
-def left_ledgers() -> Operation[List[model.LeftLedger]]:
+def left_ledgers() -> Operation[model.LeftLedgers]:
     return Operation("GET", "/v1/ledgers?state=dead", model.left_ledgers_of)
 
 

@@ -45,6 +45,28 @@ def registration(
     return json.dumps(fields) if fields else None
 
 
+def names(service: "str | Iterable[str]") -> List[str]:
+    """Validates the services of an event stream.
+
+    >>> names("web"), names(("web", "db"))
+    (['web'], ['web', 'db'])
+    """
+    given = [service] if isinstance(service, (str, bytes)) else list(service)
+    if not given or not all(given):
+        raise UsageError(f'service is {service!r}: pass a name or a list of names, such as ["web", "db"]')
+    return [_string("a service", name) for name in given]
+
+
+def member_tags(tags: object) -> Dict[str, str]:
+    """Validates a filter on the tags of members."""
+    if tags is None:
+        return {}
+    if not isinstance(tags, Mapping):
+        raise UsageError(f'tags is {tags!r}: pass a dict of strings, such as {{"role": "db"}}')
+    pairs = cast("Mapping[object, object]", tags).items()
+    return {_string("a key of tags", key): _string(f"tags[{key!r}]", value) for key, value in pairs}
+
+
 @dataclass(frozen=True)
 class Query:
     """The parameters of a request for endpoints."""

@@ -94,10 +94,12 @@ class Client:
         operation = _operations.members(state, tags, app, at_least, consistent, timeout)
         return await self._ask(operation, timeout)
 
-    def live_members(self, *, timeout: Optional[float] = TIMEOUT) -> AsyncContextManager[LiveList[model.Member]]:
+    def live_members(
+        self, *, tags: Optional[Mapping[str, str]] = None, timeout: Optional[float] = TIMEOUT
+    ) -> AsyncContextManager[LiveList[model.Member]]:
         """Keeps a live list of the members during the ``async with`` block. See
         ``muster.Client.live_members``."""
-        return self._follow(lambda: follow_members(self._handle), timeout)
+        return self._follow(lambda: follow_members(self._handle, tags), timeout)
 
     async def member(self, name: str, *, timeout: Optional[float] = TIMEOUT) -> model.Member:
         """Looks up a member by name."""
@@ -162,7 +164,7 @@ class Client:
 
     async def left_ledgers(
         self, *, timeout: Optional[float] = LEDGER_TIMEOUT
-    ) -> List[model.LeftLedger]:
+    ) -> model.LeftLedgers:
         """Lists the orphaned ledgers: those whose writers are gone, and that are not yet
         deleted."""
         return await self._ask(_operations.left_ledgers(), timeout)
@@ -503,12 +505,15 @@ class Client:
         return Inbox(Offers(self._handle, topic, Call, max_concurrent), self._waits)
 
     def watch(
-        self, *, since: Optional[str] = None, types: "Optional[str | Iterable[str]]" = None
+        self,
+        *,
+        service: "Optional[str | Iterable[str]]" = None,
+        snapshot: bool = False,
+        since: Optional[str] = None,
+        types: "Optional[str | Iterable[str]]" = None,
     ) -> "Events":
-        """Opens an event stream. It starts after the cursor ``since``. Without one, it has begun
-        when this method returns, which waits up to a second for the agent. ``types`` selects the
-        event types."""
-        return Events(BlockingEvents(self._handle, since, types), self._waits)
+        """Opens an event stream. See ``muster.Client.watch``."""
+        return Events(BlockingEvents(self._handle, since, types, service=service, snapshot=snapshot), self._waits)
 
     async def __aenter__(self) -> "Client":
         return self

@@ -71,6 +71,10 @@ class EventType(_Word):
     LOCK_FREE = "lock-free"
     SHARD_OWNED = "shard-owned"
     SHARD_FREE = "shard-free"
+    #: These three are sent only to streams that request them by name, or name a service.
+    ENDPOINT_LISTED = "endpoint-listed"
+    ENDPOINT_UNLISTED = "endpoint-unlisted"
+    ENDPOINT_ENDED = "endpoint-ended"
     COORDINATOR_CHANGED = "coordinator-changed"
     QUORUM_LOST = "quorum-lost"
     QUORUM_REGAINED = "quorum-regained"
@@ -198,7 +202,7 @@ class Members:
 
 @dataclass(frozen=True)
 class Event:
-    """A change to a member, an app, a lock, a shard group or the cluster."""
+    """A change to a member, an app, an endpoint, a lock, a shard group or the cluster."""
 
     type: EventType
     member: Optional[Member]
@@ -209,6 +213,72 @@ class Event:
     cause: Optional[str]
     app: Optional[str]
     raw: Json = field(repr=False, compare=False)
+
+    @property
+    def status(self) -> Optional[int]:
+        """The exit status of an app or an endpoint that has ended with the cause ``exited``."""
+        return self.raw.get("status")
+
+    @property
+    def signal(self) -> Optional[str]:
+        """The signal, such as ``SIGKILL``, if the cause is ``signalled``."""
+        return self.raw.get("signal")
+
+    @property
+    def silence(self) -> Optional[str]:
+        """For ``member-dead`` and ``member-suspect``, how the probes failed: ``refused`` (the agent has
+        crashed), ``stalled`` (it hangs), ``cut-off`` (its host does not answer) or ``replaced``."""
+        return self.raw.get("silence")
+
+    @property
+    def attachment(self) -> Optional[int]:
+        """For an event about an app or an endpoint, the app's attachment number."""
+        return self.raw.get("attachment")
+
+    @property
+    def health(self) -> Optional[Health]:
+        """For ``app-up`` and ``app-health``, the app's health."""
+        return Health(self.raw["health"]) if "health" in self.raw else None
+
+    @property
+    def note(self) -> Optional[str]:
+        """The app's health note or, for ``lock-free``, how the holder failed."""
+        return self.raw.get("note")
+
+    @property
+    def by(self) -> Optional[str]:
+        """The member that reported a suspicion, or that the member is unreachable."""
+        return self.raw.get("by")
+
+    @property
+    def accusers(self) -> Tuple[str, ...]:
+        """With the cause ``timeout``, the members that suspected the member, earliest first."""
+        return tuple(self.raw.get("accusers", ()))
+
+    @property
+    def grounds(self) -> Optional[Json]:
+        """With the cause ``convicted``, the evidence for the verdict, as a JSON document."""
+        return self.raw.get("grounds")
+
+    @property
+    def instance(self) -> Optional[int]:
+        """The instance that took the member's name, if one did."""
+        return self.raw.get("instance")
+
+    @property
+    def addr(self) -> Optional[str]:
+        """With the cause ``name-taken``, the address of that instance."""
+        return self.raw.get("addr")
+
+    @property
+    def removed_in(self) -> Optional[int]:
+        """For ``self-removed``, the view in which the local member was removed."""
+        return self.raw.get("removed_in")
+
+    @property
+    def recovered(self) -> bool:
+        """For ``quorum-regained``, whether an operator restored it with ``muster recover``."""
+        return bool(self.raw.get("recovered"))
 
     @property
     def lock(self) -> Optional[str]:
@@ -237,11 +307,41 @@ class Event:
 
 
 @dataclass(frozen=True)
+class EndpointEvent(Event):
+    """An endpoint was listed (send it work), was unlisted (send it none for now), or has ended (take
+    over its work). ``endpoint-ended`` comes once for each run of the endpoint."""
+
+    service: str
+    #: If it has ended, this is its last state.
+    endpoint: Endpoint
+
+
+@dataclass(frozen=True)
+class EndpointRun:
+    """An endpoint that has not ended."""
+
+    service: str
+    endpoint: Endpoint
+    listed: bool
+    #: The instance of its member to which it was last attached, if the agent has seen that.
+    instance: Optional[int]
+    #: The number of that attachment.
+    attachment: Optional[int]
+    #: Whether the run has begun with that attachment, and not before a restart of its agent.
+    new: bool
+
+
+@dataclass(frozen=True)
 class Reset(Event):
     """Events may have been missed. ``members`` is the full current member list."""
 
     reason: str = ""
     members: Tuple[Member, ...] = ()
+    #: In a stream with the events of endpoints: those endpoints that have not ended.
+    endpoints: Tuple[EndpointRun, ...] = ()
+    #: Whether running endpoints may be missing, because the cluster has just formed or regained its
+    #: quorum.
+    settling: bool = False
 
 
 @dataclass(frozen=True)
@@ -253,6 +353,8 @@ class Coordinator:
     addr: Optional[str]
     epoch: int
     is_self: bool
+    #: With ``is_self``, the remaining time of its lease, in milliseconds.
+    lease_ms: Optional[int] = field(default=None, compare=False)
 
 
 @dataclass(frozen=True)
@@ -329,15 +431,21 @@ def event_of(raw: Json) -> Event:
     }
     if kind is EventType.RESET:
         members = tuple(member_of(member) for member in raw["members"])
-        return Reset(**common, reason=raw.get("reason", ""), members=members)
+        runs, settling = tuple(map(_endpoint_run_of, raw.get("endpoints", ()))), raw.get("settling", False)
+        return Reset(**common, reason=raw.get("reason", ""), members=members, endpoints=runs, settling=settling)
+    if kind.startswith("endpoint-"):
+        return EndpointEvent(**common, service=raw["service"], endpoint=endpoint_of(raw["endpoint"]))
     return Event(**common)
+
+
+def _endpoint_run_of(raw: Json) -> EndpointRun:
+    endpoint, run = endpoint_of(raw["endpoint"]), (raw.get("instance"), raw.get("attachment"))
+    return EndpointRun(raw["service"], endpoint, raw["listed"], *run, raw["new"])
 
 
 def coordinator_of(raw: Json) -> Coordinator:
     """Parses a coordinator."""
-    return Coordinator(
-        name=raw["name"], addr=raw.get("addr"), epoch=raw["epoch"], is_self=raw["self"]
-    )
+    return Coordinator(raw["name"], raw.get("addr"), raw["epoch"], raw["self"], raw.get("lease_ms"))
 
 
 def called_of(raw: Json) -> Called:
@@ -395,6 +503,13 @@ class LeftLedger:
     copies: int
 
 
+class LeftLedgers(List[LeftLedger]):
+    """A list of orphaned ledgers."""
+
+    #: The members that did not respond. They may store ledgers that are missing from the list.
+    silent: Tuple[str, ...] = ()
+
+
 @dataclass(frozen=True)
 class Ledger:
     """The latest version of a ledger."""
@@ -413,9 +528,13 @@ def written_ledger_of(raw: Json) -> WrittenLedger:
     return WrittenLedger(raw["instance"], raw["attachment"], raw["version"], raw["copies"])
 
 
-def left_ledgers_of(raw: Json) -> List[LeftLedger]:
-    """Parses the list of orphaned ledgers."""
-    return [
+def left_ledgers_of(raw: Json) -> LeftLedgers:
+    """Parses the list of orphaned ledgers.
+
+    >>> left_ledgers_of({"ledgers": [], "silent": ["n2"]}).silent
+    ('n2',)
+    """
+    ledgers = LeftLedgers(
         LeftLedger(
             one["member"],
             one["name"],
@@ -426,7 +545,9 @@ def left_ledgers_of(raw: Json) -> List[LeftLedger]:
             one["copies"],
         )
         for one in raw["ledgers"]
-    ]
+    )
+    ledgers.silent = tuple(raw.get("silent", ()))
+    return ledgers
 
 
 @dataclass(frozen=True)
@@ -516,6 +637,11 @@ class LockInfo:
     #: returns them.
     actions: Tuple[LockAction, ...] = ()
 
+    @property
+    def state(self) -> str:
+        """``held`` or ``free``."""
+        return "free" if self.holder is None else "held"
+
 
 def lock_of(raw: Json) -> LockInfo:
     """Parses a lock."""
@@ -594,6 +720,7 @@ class Endpoint:
     app: str
     #: The IP address that clients connect to.
     address: str
+    #: 0 if it has none.
     port: int
     tags: Tuple[str, ...]
     meta: Mapping[str, str] = field(hash=False)

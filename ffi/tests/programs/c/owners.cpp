@@ -105,6 +105,8 @@ int main(int, char **argv) {
     check(std::string(muster_event_type(event->get())) == "member-updated", "its type");
     check(!events.next().has_value(), "no second event");
     check(!events.wait(muster::milliseconds{10}).has_value(), "no second event later");
+    event = client.watch_service("worker", MUSTER_SNAPSHOT).wait(muster::milliseconds{10000});
+    check(event && muster_event_endpoints(event->get()) != nullptr, "a snapshot has endpoints");
     check(client.coordinator(muster::milliseconds{20000}) != nullptr, "there is a coordinator");
     check_leases(client);
     check_failover(client);

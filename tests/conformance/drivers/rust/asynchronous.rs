@@ -7,9 +7,10 @@ mod protocol;
 
 use std::time::Duration;
 
+use muster_client::shapes::Registration;
 use muster_client::{
     AsyncCalls, AsyncClient, AsyncLiveList, AsyncLockGuard, AsyncWorker, Call, Error, LedgerOf,
-    OwnedShard, WantedLock,
+    News, OwnedShard, WantedLock,
 };
 use protocol::{STEP, body, is_hanging, is_stopped, next_order, print_words, report};
 use smol::Timer;
@@ -37,7 +38,8 @@ fn spawn(task: impl Future<Output: Send> + Send + 'static) {
 async fn run(arguments: &[&str]) -> Result<(), Error> {
     let client = &AsyncClient::find(None)?;
     match *arguments {
-        ["attach", app, port] => attach(client, app, port).await,
+        ["attach", app, port] => attach(client, app, &protocol::registration(port)).await,
+        ["join", app, service] => attach(client, app, &Registration::of_service(service)).await,
         ["shards", group, count, ref progress @ ..] => {
             work(client.worker(&protocol::wanted_shards(group, count, progress))?).await
         }
@@ -63,7 +65,19 @@ async fn run_until_dropped(client: &AsyncClient, arguments: &[&str]) -> Result<(
                 protocol::print_event(&data?);
             }
         }
-        ["live-members"] => follow(client.live_members().await?, protocol::name).await?,
+        ["watch-services", ref services @ ..] => {
+            let since = Some(protocol::SNAPSHOT);
+            let mut events = client.service_events(services, since, &[]).await?;
+            loop {
+                if let News::Event(message) = events.news().await? {
+                    protocol::print_endpoint_news(&message);
+                }
+            }
+        }
+        ["live-members", ref tags @ ..] => {
+            let list = client.live_members_with_tags(&protocol::tags(tags)).await?;
+            follow(list, protocol::name).await?;
+        }
         ["live-service", name] => {
             follow(client.live_service(name, &[]).await?, protocol::address).await?;
         }
@@ -125,10 +139,8 @@ where
     Ok(())
 }
 
-async fn attach(client: &AsyncClient, app: &str, port: &str) -> Result<(), Error> {
-    let attached = client
-        .attach_service(app, &protocol::registration(port))
-        .await?;
+async fn attach(client: &AsyncClient, app: &str, endpoint: &Registration) -> Result<(), Error> {
+    let attached = client.attach_service(app, endpoint).await?;
     println!("attached");
     while let Some(order) = next_order().await {
         match order.as_str() {

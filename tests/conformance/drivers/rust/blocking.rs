@@ -5,6 +5,7 @@ mod protocol;
 use std::thread;
 use std::time::Duration;
 
+use muster_client::shapes::Registration;
 use muster_client::{
     Call, Calls, Client, Error, LedgerOf, Line, LiveList, LockGuard, News, OwnedShard, Waited,
     WantedLock, Worker,
@@ -24,9 +25,14 @@ fn run(arguments: &[&str]) -> Result<(), Error> {
             .iter()
             .for_each(protocol::print_member),
         ["watch"] => watch(client)?,
-        ["live-members"] => follow(&client.live_members()?, protocol::name)?,
+        ["watch-services", ref services @ ..] => watch_services(client, services)?,
+        ["live-members", ref tags @ ..] => {
+            let list = client.live_members_with_tags(&protocol::tags(tags))?;
+            follow(&list, protocol::name)?;
+        }
         ["live-service", name] => follow(&client.live_service(name, &[])?, protocol::address)?,
-        ["attach", app, port] => attach(client, app, port)?,
+        ["attach", app, port] => attach(client, app, &protocol::registration(port))?,
+        ["join", app, service] => attach(client, app, &Registration::of_service(service))?,
         ["service", name] => {
             let service = client.service(name, &[("wait", "20s")])?;
             service.endpoints.iter().for_each(protocol::print_endpoint);
@@ -88,6 +94,16 @@ fn watch(client: &Client) -> Result<(), Error> {
     Ok(())
 }
 
+fn watch_services(client: &Client, services: &[&str]) -> Result<(), Error> {
+    let mut events = client.watch_services(services, Some(protocol::SNAPSHOT), &[])?;
+    while !is_stopped() {
+        if let Waited::News(News::Event(message)) = events.wait(STEP)? {
+            protocol::print_endpoint_news(&message);
+        }
+    }
+    Ok(())
+}
+
 fn follow<T>(list: &LiveList<T>, word: fn(&T) -> String) -> Result<(), Error>
 where
     T: Clone + PartialEq + Send + Sync + 'static,
@@ -99,8 +115,8 @@ where
     Ok(())
 }
 
-fn attach(client: &Client, app: &str, port: &str) -> Result<(), Error> {
-    let attached = client.attach_service(app, &protocol::registration(port))?;
+fn attach(client: &Client, app: &str, endpoint: &Registration) -> Result<(), Error> {
+    let attached = client.attach_service(app, endpoint)?;
     println!("attached");
     while let Some(order) = next_order() {
         match order.as_str() {

@@ -8,12 +8,15 @@ use std::{env, io, process, thread};
 
 use muster_client::shapes::{Endpoint, Member, Registration};
 use muster_client::{
-    Call, Client, Error, Outcome, OwnedShard, StreamData, WantedLock, WantedShards,
+    Call, Client, Error, Message, Outcome, OwnedShard, StreamData, WantedLock, WantedShards,
 };
 use smol::channel::{Receiver, Sender, unbounded};
 
 /// How often work reports progress, and how often a loop looks for `stop`.
 pub(crate) const STEP: Duration = Duration::from_millis(20);
+
+/// The cursor with which a stream begins with a reset.
+pub(crate) const SNAPSHOT: &str = "0.0";
 
 static IS_HANGING: AtomicBool = AtomicBool::new(false);
 
@@ -124,6 +127,11 @@ pub(crate) fn registration(port: &str) -> Registration {
     registration
 }
 
+pub(crate) fn tags<'a>(pairs: &[&'a str]) -> Vec<(&'a str, &'a str)> {
+    let split = |pair: &&'a str| pair.split_once('=').expect("KEY=VALUE");
+    pairs.iter().map(split).collect()
+}
+
 /// Announces a shard, and includes it in each `check` until it is dropped.
 pub(crate) fn start(shard: OwnedShard) -> Arc<OwnedShard> {
     let shard = Arc::new(shard);
@@ -198,9 +206,35 @@ pub(crate) fn print_event(data: &StreamData) {
         StreamData::Event(event) => {
             let member = &event.member;
             println!("event {} {} {}", event.kind, member.name, member.instance);
+            if let Some(silence) = &event.details.silence {
+                println!("silence {} {} {silence}", event.kind, member.name);
+            }
         }
         StreamData::Reset(reset) => print_words("reset", reset.members.iter().map(name)),
     }
+}
+
+pub(crate) fn print_endpoint_news(message: &Message) {
+    let words = |service: &str, endpoint: &Endpoint| {
+        format!("{service} {} {}", endpoint.member, endpoint.app)
+    };
+    if let Some(report) = message.reset_report().expect("a readable reset") {
+        for run in report.endpoints.iter().flatten() {
+            let state = if run.listed { "listed" } else { "unlisted" };
+            println!("run {} {state}", words(&run.service, &run.endpoint));
+        }
+        return println!("reset");
+    }
+    let change = message.endpoint_event().expect("a readable event");
+    let change = change.expect("an event about an endpoint");
+    let details = change.event.details;
+    let rest = [
+        Some(words(&change.service, &change.endpoint)),
+        details.cause.map(String::from),
+        details.status.map(|status| status.to_string()),
+        details.signal.as_deref().map(str::to_owned),
+    ];
+    print_words(&change.event.kind, rest.into_iter().flatten());
 }
 
 pub(crate) fn print_outcome(outcome: &Outcome) {
