@@ -22,7 +22,7 @@ def first_sample(page: str) -> List[Any]:
 
 PROGRAMS = {
     "python": lambda: [sys.executable, ROOT / "bindings/python/examples/peers.py"],
-    "rust": lambda: [Path(os.environ["MUSTER_RUST_EXAMPLES"]) / "peers"],
+    "rust": lambda: [Path(os.environ["MUSTER_RUST_EXAMPLES"]) / "watch_peers"],
     "readme": lambda: first_sample("bindings/python/README.md"),
     "recipe": lambda: first_sample("docs/python.md"),
 }

@@ -1,4 +1,4 @@
-//! Joins the service `worker`, and prints its peers and what happens to them: peers [APP]
+//! Joins the service `worker`, and prints its peers and what happens to them: watch_peers [APP]
 
 use std::error::Error;
 use std::time::Duration;
