@@ -50,14 +50,17 @@ def test_each_end_of_a_peer_comes_once_with_its_cause(cluster, drive):
 def test_a_stream_has_only_the_endpoints_of_its_services(cluster, drive):
     [n1] = cluster(1)
     watcher = watch(drive, n1, "worker db")
+    peers = []
     for app, service in ("a", "worker"), ("b", "web"), ("c", "db"):
-        join(drive, n1, app, service)
+        peers.append(join(drive, n1, app, service))
         await_endpoints(n1, service, 1)
     watcher.expect("endpoint-listed db n1 c")
     n1.api.request("PUT", "/v1/apps/a/drain")
     assert watcher.expect("endpoint-unlisted worker n1 a") == ["draining"]
     assert {line[1] for line in watcher.lines if line != ["reset"]} == {"worker", "db"}
-    watcher.ask("stop", "stopped")
+    # Attached apps count as subscribers too.
+    for driver in watcher, *peers:
+        driver.ask("stop", "stopped")
     n1.await_subscribers(0)
 
 
