@@ -161,10 +161,23 @@ step_arm64() {
 needs_workflows() { need_linked "$ACTIONLINT_VERSION" actionlint actionlint; }
 step_workflows() { actionlint .github/workflows/*.yml; }
 
-needs_container() { need_root && need_packages "${CONTAINER_PACKAGES[@]}" && need_static_busybox && need_deb && need_debian; }
+needs_container() {
+    need_root && need_packages "${CONTAINER_PACKAGES[@]}" && need_static_busybox && need_deb && need_debian &&
+        need_debian_image debian-python "$(debian_suite)" python3-pip,python3-cffi,python-is-python3 &&
+        need_python pytest "${PYTEST[@]}"
+}
 
 step_container() {
-    make_packages && run_tests 'binary(container)' --success-output final
+    make_packages && make_libraries && run_tests 'binary(container)' --success-output final
+}
+
+# Builds the libraries that docs/sidecar.md copies into images, and names the substitute for the Python image.
+make_libraries() {
+    MUSTER_LIBRARIES=$(realpath -m "$TARGET/dist-libraries")
+    export MUSTER_LIBRARIES MUSTER_DEBIAN_PYTHON="$TOOLS/debian-python.tar"
+    rm -rf "$MUSTER_LIBRARIES" && portable_wheel_lines "$MUSTER_LIBRARIES" >"$MUSTER_LIBRARIES.sh" &&
+        CARGO_TARGET_DIR=$(realpath "$TARGET") PATH="$MUSTER_PYTHON:$PATH" bash -e "$MUSTER_LIBRARIES.sh" &&
+        DESTDIR=$MUSTER_LIBRARIES/libmuster ffi/install --built "$TARGET/debug"
 }
 
 # Builds the packages twice, so that a test can check that they are reproducible. The image gets the static binary,

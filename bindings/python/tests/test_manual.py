@@ -1,6 +1,6 @@
 """Runs the manual's samples against a cluster of two members.
 
-The samples in `install.md`, `moving.md`, `python.md` and `quickstart.md` have their own tests,
+The samples in `install.md`, `moving.md`, `python.md`, `quickstart.md` and `sidecar.md` have their own tests,
 and so have the recipes in `locks.md`. The quickstart covers the commands in `cluster.md`. `containers.md`
 needs third-party Docker images or Kubernetes. The `dig` and `consul` commands are
 not run here. The tests of pages that use curl are marked `system`.
@@ -23,7 +23,7 @@ from support import Output, Programs, Sidecar, Web
 from testbed.wait import eventually
 
 DOCS = Path(os.environ["MUSTER_ROOT"]) / "docs"
-ELSEWHERE = {"cluster", "containers", "install", "moving", "python", "quickstart"}
+ELSEWHERE = {"cluster", "containers", "install", "moving", "python", "quickstart", "sidecar"}
 READY = "until muster status --quiet 2>/dev/null; do :; done"
 
 
@@ -241,9 +241,13 @@ def test_operating(hosts: Tuple[Host, Host]) -> None:
 
 
 def test_programs(hosts: Tuple[Host, Host]) -> None:
-    here, _ = hosts
+    here, there = hosts
     (sample,) = samples("programs", "python")
-    here.python(sample).wait_for("['m1', 'm3']")
+    output = here.python(sample)
+    output.wait_for("peers: ")
+    is_known = f"muster services worker --socket {here.sidecar.socket} | grep -q m3"
+    there.run(f"muster attach --service worker -- sh -c 'until {is_known}; do :; done'")
+    output.wait_for("take over from m3: exited")
 
 
 @pytest.mark.system

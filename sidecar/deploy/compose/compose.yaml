@@ -1,9 +1,14 @@
-# Three agents, each with an app container that reaches the agent's socket through a shared volume.
+# Three apps, each with an agent as its sidecar. An app reaches the socket of its agent through a shared volume.
 #
 #   docker build -f sidecar/deploy/Dockerfile -t muster .
+#   docker build -f sidecar/deploy/peers/Dockerfile -t muster-peers .
 #   docker-compose -f sidecar/deploy/compose/compose.yaml up
 #
-# The apps here run `muster watch`; replace them with your own. An app must mount the volume. The socket has mode 0660,
+# The apps run bindings/python/examples/peers.py. Kill one, and the others print which one has ended:
+#
+#   docker-compose -f sidecar/deploy/compose/compose.yaml kill app3
+#
+# Set APP_IMAGE to run your own, as docs/sidecar.md describes. An app must mount the volume. The socket has mode 0660,
 # so the app must be in the agent's group. Run it as a user other than 65532 and root, who may administer the cluster.
 #
 # Traffic is not encrypted in this example, so anything on the network `cluster` can join. For real use, create a key with
@@ -34,14 +39,13 @@ x-sidecar: &sidecar
   stop_grace_period: 10s
 
 x-app: &app
-  image: ${MUSTER_IMAGE:-muster}
-  command: [watch]
+  image: ${APP_IMAGE:-muster-peers}
+  environment: { MUSTER_SOCKET: /run/muster/muster.sock }
   user: "1000:65532"
   network_mode: none
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
-  healthcheck: { disable: true }
   # Unlike `on-failure`, this also starts it after a restart of the Docker daemon.
   restart: unless-stopped
 
@@ -59,9 +63,9 @@ services:
     environment: { <<: *environment, MUSTER_NAME: muster3 }
     volumes: ["socket3:/run/muster", "data3:/var/lib/muster"]
 
-  app1: { <<: *app, depends_on: [muster1], volumes: ["socket1:/run/muster"] }
-  app2: { <<: *app, depends_on: [muster2], volumes: ["socket2:/run/muster"] }
-  app3: { <<: *app, depends_on: [muster3], volumes: ["socket3:/run/muster"] }
+  app1: { <<: *app, depends_on: [muster1], volumes: ["socket1:/run/muster:ro"] }
+  app2: { <<: *app, depends_on: [muster2], volumes: ["socket2:/run/muster:ro"] }
+  app3: { <<: *app, depends_on: [muster3], volumes: ["socket3:/run/muster:ro"] }
 
 networks:
   cluster:

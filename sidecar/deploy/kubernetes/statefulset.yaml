@@ -1,8 +1,9 @@
 # A StatefulSet of three pods, each with Muster as a native sidecar (an init container that keeps running; Kubernetes 1.29 or later).
 # The headless service resolves to all pods, and is used as the seed. No RBAC permissions are needed.
 #
-# The container `app` attaches as an app, waits for the lock `leader`, and runs `muster watch` while it holds the lock.
-# Replace it with your own. All traffic is encrypted with the key in this secret:
+# The container `app` runs bindings/python/examples/peers.py, which prints its peers as they come and go:
+#   docker build -f sidecar/deploy/peers/Dockerfile -t muster-peers .
+# Replace it with your own, as docs/sidecar.md describes. All traffic is encrypted with the key in this secret:
 #   muster keys generate keys && kubectl create secret generic muster-keys --from-file=keys
 #
 # Generated from the Helm chart by sidecar/deploy/helm/manifests.
@@ -147,28 +148,17 @@ spec:
             - { name: keys, mountPath: /etc/muster, readOnly: true }
       containers:
         - name: "app"
-          args:
-          - attach
-          - --name
-          - app
-          - --
-          - muster
-          - lock
-          - leader
-          - --
-          - muster
-          - watch
           env:
           - name: MUSTER_SOCKET
             value: /run/muster/muster.sock
-          image: muster
+          image: muster-peers
           imagePullPolicy: IfNotPresent
           resources:
             limits:
-              memory: 64Mi
+              memory: 128Mi
             requests:
               cpu: 10m
-              memory: 16Mi
+              memory: 32Mi
           securityContext:
             allowPrivilegeEscalation: false
             capabilities:

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use muster_tests::{wait, within};
 use rustix::process::{Pid, Signal, kill_process};
-use serde_json::Value;
+use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::TIMEOUT;
@@ -75,20 +75,21 @@ impl Docker {
     /// Builds the image with the README's command and the legacy builder.
     fn build(&self) {
         self.import_rust_image();
-        let root = deploy().join("../..");
-        let readme = fs::read_to_string(root.join("README.md")).expect("there is a README");
+        let readme = fs::read_to_string("../README.md").expect("there is a README");
         let line = readme
             .split('`')
             .find(|code| code.starts_with("docker build "));
-        let arguments = line
-            .expect("the README builds the image")
-            .split(' ')
-            .skip(1);
+        let line = line.expect("the README builds the image");
+        self.build_in(Path::new(".."), &format!("{line} --tag {IMAGE}"));
+    }
+
+    /// Runs a `docker build` command in a directory, without a network.
+    pub(crate) fn build_in(&self, folder: &Path, line: &str) {
         let mut build = Command::new("docker");
         build
-            .args(arguments)
-            .args(["--network", "none", "--tag", IMAGE]);
-        let built = self.run(build.current_dir(root));
+            .args(line.split(' ').skip(1))
+            .args(["--network", "none"]);
+        let built = self.run(build.current_dir(folder));
         built.unwrap_or_else(|why| panic!("{build:?}: {why}"));
     }
 
@@ -125,14 +126,16 @@ impl Docker {
         self.docker(&["import", &archive, "rust:1-bookworm"]);
     }
 
-    /// Brings up the Compose file on the fixed subnet.
-    pub(crate) fn up(&self) {
-        let subnet = format!(
-            "version: \"3.8\"\nnetworks: {{ cluster: {{ ipam: {{ config: [{{ subnet: {SUBNET}.0/24 \
-             }}] }} }} }}\n"
-        );
-        let more = self.folder.path().join("subnet.yaml");
-        fs::write(more, subnet).expect("the folder can be written");
+    /// Brings up the Compose file on the fixed subnet, and overrides these fields of each app.
+    pub(crate) fn up(&self, apps: [&Value; 3]) {
+        let subnet = json!({ "subnet": format!("{SUBNET}.0/24") });
+        let overrides = json!({
+            "version": "3.8",
+            "networks": { "cluster": { "ipam": { "config": [subnet] } } },
+            "services": { "app1": apps[0], "app2": apps[1], "app3": apps[2] },
+        });
+        let path = self.folder.path().join("overrides.yaml");
+        fs::write(path, overrides.to_string()).expect("the folder can be written");
         let up = self.compose(&["up", "--detach", "--no-build"]);
         up.unwrap_or_else(|why| panic!("{why}\n{}", self.log()));
     }
@@ -144,9 +147,10 @@ impl Docker {
             .args(["--compatibility", "--project-name", PROJECT, "--file"])
             .arg(deploy().join("compose/compose.yaml"))
             .arg("--file")
-            .arg(self.folder.path().join("subnet.yaml"))
+            .arg(self.folder.path().join("overrides.yaml"))
             .args(arguments)
-            .env("MUSTER_IMAGE", IMAGE);
+            .env("MUSTER_IMAGE", IMAGE)
+            .env_remove("APP_IMAGE");
         self.run(&mut command)
     }
 
@@ -180,7 +184,7 @@ impl Docker {
     /// Runs `muster` in the container of an app.
     pub(crate) fn exec(&self, app: usize, arguments: &[&str]) -> Result<String, String> {
         let name = self.name(&format!("app{app}"));
-        self.try_docker(&[&["exec", &name, "/usr/bin/muster"], arguments].concat())
+        self.try_docker(&[&["exec", &name, "muster"], arguments].concat())
     }
 
     pub(crate) fn logs(&self, service: &str) -> String {

@@ -6,12 +6,13 @@
 
 mod docker;
 mod packages;
+mod sidecar;
 
 use std::time::Duration;
 
 use docker::Docker;
 use muster_tests::wait;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 /// The timeout for anything that takes seconds on an idle machine.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -101,7 +102,12 @@ fn the_image_is_small_and_holds_no_other_program() {
 #[test]
 fn apps_observe_container_failures_through_the_shared_socket() {
     let docker = Docker::start();
-    docker.up();
+    let watcher = json!({
+        "image": docker::IMAGE,
+        "command": ["watch"],
+        "healthcheck": { "disable": true },
+    });
+    docker.up([&watcher; 3]);
     the_cluster_forms(&docker);
     one_is_killed_and_comes_back_elsewhere(&docker);
     one_is_paused(&docker);

@@ -19,7 +19,7 @@ fn commands_of(heading: &str) -> String {
     commands.expect("commands come first").to_owned()
 }
 
-fn named(variable: &str) -> PathBuf {
+pub(crate) fn named(variable: &str) -> PathBuf {
     let path = env::var_os(variable).map(PathBuf::from);
     path.unwrap_or_else(|| panic!("{variable} is set by `tests/run container`"))
 }

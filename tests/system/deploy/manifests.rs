@@ -160,6 +160,27 @@ fn no_app_may_administer_the_cluster() {
     }
 }
 
+/// `tests/run container` runs that image.
+#[test]
+fn the_apps_with_a_sidecar_run_the_program_of_the_readme() {
+    let deploy = root().join("sidecar/deploy");
+    for name in ["deployment", "statefulset"] {
+        let resources = load(&deploy.join(format!("kubernetes/{name}.yaml")));
+        let app = containers(&resources).find(|(_, container)| container["name"] == "app");
+        let (_, app) = app.expect("there is an app");
+        assert_eq!(app["image"], "muster-peers", "{name}");
+        assert!(app["command"].is_null() && app["args"].is_null(), "{app}");
+    }
+    let read = |path: &str| fs::read_to_string(root().join(path)).expect("it can be read");
+    let path = "bindings/python/examples/peers.py";
+    assert!(read("sidecar/deploy/peers/Dockerfile").contains(path));
+    let program = read(path);
+    let (_, code) = program
+        .split_once("\"\"\"\n\n")
+        .expect("it has a docstring");
+    assert!(read("README.md").contains(&format!("```python\n{code}```")));
+}
+
 /// Every variable `MUSTER_…` of a text.
 fn variables(text: &str) -> BTreeSet<String> {
     let words = text.split(|c: char| !c.is_ascii_uppercase() && c != '_');

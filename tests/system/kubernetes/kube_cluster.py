@@ -30,6 +30,7 @@ HELPERS = "busybox dig ip iptables nsenter openssl unshare"
 CNI_PLUGINS = Path("/usr/lib/cni")
 CGROUPS = Path("/sys/fs/cgroup")
 CONTROLLERS = ["blkio", "cpu", "cpuacct", "cpuset", "devices", "freezer", "memory", "pids", "systemd"]
+IMAGES = ["muster", "muster-peers", "busybox"]
 VOLUMES_PER_NODE = 12
 
 # The kubelet insists on these values, which are global. It is shown files that contain them instead.
@@ -165,7 +166,11 @@ class Cluster:
         # What the last stage of the Dockerfile contains.
         config = {"User": "65532:65532", "Entrypoint": ["/usr/bin/muster"], "Cmd": ["agent"]}
         config["Env"] = ["PATH=/usr/bin", "MUSTER_SOCKET=/run/muster/muster.sock"]
-        write_image(self.directory / "muster.tar", "muster", with_libraries(self.muster, "usr/bin/muster"), config)
+        files = with_libraries(self.muster, "usr/bin/muster")
+        write_image(self.directory / "muster.tar", "muster", files, config)
+        # The tests observe a lock, so the app of the sidecar manifests is replaced by one that waits for it.
+        holder = "attach --name app -- muster lock leader -- muster watch".split()
+        write_image(self.directory / "muster-peers.tar", "muster-peers", files, config | {"Cmd": holder})
         busybox = with_libraries(Path(str(shutil.which("busybox"))), "busybox")
         sleep = {"User": "65534", "Entrypoint": ["/busybox"], "Cmd": ["sleep", "inf"]}
         write_image(self.directory / "busybox.tar", "busybox", busybox, sleep)
@@ -271,7 +276,7 @@ class Cluster:
             "mount --make-rshared /",
             f"containerd --config {containerd} &",
             "until ctr version >/dev/null 2>&1; do sleep 0.2; done",
-            *(f"ctr --namespace k8s.io images import {self.directory}/{image}.tar" for image in ["muster", "busybox"]),
+            *(f"ctr --namespace k8s.io images import {self.directory}/{image}.tar" for image in IMAGES),
             f"exec kubelet --config {kubelet} --kubeconfig {self.kubeconfig} --node-ip {host.address}",
         ]
         host.start("kubelet", "unshare", "--mount", "--uts", "sh", "-ec", "\n".join(script))

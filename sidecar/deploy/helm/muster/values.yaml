@@ -65,7 +65,7 @@ resources:
   limits: { memory: 128Mi }
 
 # Your containers, for a StatefulSet or a Deployment. The agent becomes their native sidecar, and each gets its socket
-# and MUSTER_SOCKET. Without any, the pods run only the agent.
+# and MUSTER_SOCKET. Without any, the pods run only the agent. docs/sidecar.md has an example.
 app:
   containers: []
   volumes: []
