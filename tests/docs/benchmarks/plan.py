@@ -112,6 +112,7 @@ def measurements(smoke: bool) -> list[Measurement]:
         Measurement("many-names", 780, [[f"{ONE_RELEASE} tests/bench/footprint --parts names" + " --smoke" * smoke]]),
         Measurement("thousand", 240, [["tests/bench/thousand" + " --members 10 --failures 1 --settle 3" * smoke]]),
         Measurement("services", 170, [[f"tests/system/services/run speed --repetitions {REPETITIONS}"]]),
+        Measurement("killed-peer", 150, [["tests/bench/killed-peer" + " --kills 2" * smoke]]),
         Measurement("registration", 120, [[f"tests/system/services/run propagation --repetitions {REPETITIONS}"]]),
         Measurement("shards", 150, [[f"tests/system/shards/run speed --repetitions {REPETITIONS}"]]),
         Measurement(

@@ -321,6 +321,7 @@ TABLES: dict[str, tuple[Callable[..., str], str]] = {
     "many-names": (lambda results: report(results.output("tests/bench/footprint")), "many-names"),
     "thousand": (thousand, "thousand"),
     "services": (lambda results: repeated_report("tests/system/services/run", results), "services"),
+    "killed-peer": (lambda results: repeated_report("tests/bench/killed-peer", results), "killed-peer"),
     "registration": (lambda results: repeated_report("tests/system/services/run", results), "registration"),
     "shards": (shards, "shards"),
     "phases": (phases, "simulated"),
