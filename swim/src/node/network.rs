@@ -372,8 +372,15 @@ impl Node {
             return;
         }
         if let Message::Coordinator(message) = datagram.message {
-            if !is_superseded || matches!(message, CoordinatorMessage::Consensus { .. }) {
-                let lineage_hash = header.view_header.joined_lineage();
+            let is_consensus = matches!(message, CoordinatorMessage::Consensus { .. });
+            if !is_superseded || is_consensus {
+                // A voter that withholds its views looks like a newcomer, but the quorum may need
+                // its vote. Its signature proves its history.
+                let lineage_hash = if is_consensus {
+                    header.view_header.lineage
+                } else {
+                    header.view_header.joined_lineage()
+                };
                 self.with_replica(|replica, cx| {
                     replica.on_message(message, header.from, lineage_hash, from, cx)
                 });

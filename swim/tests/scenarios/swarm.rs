@@ -716,3 +716,9 @@ fn seeds_100_to_149() {
 fn seeds_150_to_199() {
     swarm(150..200);
 }
+
+/// Its headers are those of a newcomer, so the other voter once dropped its consensus messages.
+#[test]
+fn a_voter_that_withholds_its_views_still_votes() {
+    run(34);
+}
