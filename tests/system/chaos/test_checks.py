@@ -36,6 +36,10 @@ def listed(t, *ports, service="worker"):
     return entry("listed", t, service=service, ports=ports)
 
 
+def endpoint(t, change):
+    return entry("endpoint", t, stream="1", type=f"endpoint-{change}", port=80)
+
+
 def fault(kind, seconds, *hosts, began=10, **details):
     roles = {"members": HOSTS, "voters": HOSTS, "coordinator": "h1", "candidates": HOSTS}
     return entry("disturbance", began + seconds, kind=kind, hosts=hosts, began=began, **roles | details)
@@ -351,6 +355,10 @@ CASES = {
         ([entry("ended", 20, port=80), listed(51, 80)], [fault("pause-host", 40, "h1")], [fault("pause-host", 40, "h2")]),
     ],
     "one listed leader": [([], [listed(1, 80, service="leader")], [listed(1, 80, 81, service="leader")])],
+    "endpoint events are news": [
+        ([endpoint(1, "listed")], [endpoint(2, "ended"), endpoint(3, "listed")], [endpoint(3, "listed")]),
+        ([endpoint(2, "unlisted")], [endpoint(3, "ended")], [endpoint(1, "ended")]),
+    ],
     "no crash": [([], [], [entry("crash", 1, trace="")])],
     "same views": [
         ([view(1, 2, "h2/1", "h3/1", host="h2")], [view(2, 2, "h2/1", gone=["h1/1"]), fault("stop", 2, "h1", began=1)], [view(2, 2, "h2/1")]),

@@ -39,6 +39,7 @@ CHECKS = [
     views.check_restores,
     events.check_order,
     events.check_completeness,
+    events.check_endpoints,
     events.check_live_lists,
     deadlines.check_tolerance,
     deadlines.check_moves,

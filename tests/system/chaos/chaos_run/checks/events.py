@@ -63,6 +63,17 @@ def check_completeness(history: list[Entry]) -> Iterator[Violation]:
                 yield Violation(after["t"], "no event is lost", f"{host} got no event for the verdict on {subject}")
 
 
+def check_endpoints(history: list[Entry]) -> Iterator[Violation]:
+    """Each event of an endpoint is news. A run can end without ever having been listed."""
+    last: dict[tuple[str, int], str] = {}
+    for event in having("endpoint", history):
+        key, kind = (event["stream"], event["port"]), event["type"]
+        is_repeated = last.get(key) == kind and kind != "endpoint-ended"
+        if is_repeated or (last.get(key), kind) == ("endpoint-ended", "endpoint-unlisted"):
+            yield Violation(event["t"], "endpoint events are news", f"{event} follows {last[key]}")
+        last[key] = kind
+
+
 def check_live_lists(history: list[Entry]) -> Iterator[Violation]:
     streaks: dict[str, dict[str, int]] = defaultdict(dict)
     for entry in having("live", history):

@@ -26,6 +26,8 @@ history, me, socket, port, endpoint, *selected = sys.argv[1:]
 record, numbers = Recorder(Path(history), me), itertools.count()
 sabotage = Sabotage(Path(history), me)
 callees = [me]
+# The ports that are listed according to the events of endpoints. An agent of 0.6 has no such events.
+followed: list[set[int]] = []
 
 
 def unique() -> str:
@@ -183,6 +185,20 @@ def watch(client: muster.Client) -> None:
             record("event", stream=stream, type=event.raw["type"], subject=subject, **fields)
 
 
+def follow_endpoints(client: muster.Client) -> None:
+    stream = unique()
+    followed.clear()
+    with client.watch(service="worker", snapshot=True) as events:
+        for event in events:
+            if isinstance(event, muster.Reset):
+                stream, ports = unique(), {run.endpoint.port for run in event.endpoints if run.listed}
+                followed[:] = [ports] if "endpoints" in event.raw else []
+            elif isinstance(event, muster.EndpointEvent):
+                port = event.endpoint.port
+                record("endpoint", stream=stream, type=event.type, port=port, cause=event.cause)
+                followed[0] = followed[0] | {port} if event.type == "endpoint-listed" else followed[0] - {port}
+
+
 def list_members(client: muster.Client) -> None:
     pause(0.5)
     now, members = time.monotonic(), client.members()
@@ -209,9 +225,12 @@ def compare_live_lists(client: muster.Client) -> None:
                 known = [one for one in client.members() if one.verdict or one.state != "unreachable"]
                 # A live list keeps the agent's own member while that leaves.
                 present = {member.name for member in known if member.is_self or member.state not in ("dead", "left")}
-                ports = {str(one.port) for one in client.service("worker").endpoints}
+                listing = client.service("worker")
+                ports = {str(one.port) for one in listing.endpoints}
                 wrong = set() if members.is_stale else present ^ {member.name for member in members.current}
                 wrong |= set() if service.is_stale else ports ^ {str(one.port) for one in service.current}
+                for by_events in [] if listing.stale else list(followed):
+                    wrong |= {f"{port}, by its events" for port in ports ^ set(map(str, by_events))}
                 record("live", wrong=sorted(wrong))
 
 
@@ -229,7 +248,7 @@ def repeat(workload: Callable[[muster.Client], None]) -> None:
         pause(0.1)
 
 
-observers = list_services, list_grants, watch, list_members, compare_live_lists
+observers = list_services, list_grants, watch, follow_endpoints, list_members, compare_live_lists
 for workload in lead, keep_job_list, own_shards, call, repeat_call, answer, keep_ledger, take_over, *observers:
     if not selected or workload.__name__ in selected:
         threading.Thread(target=repeat, args=[workload]).start()
