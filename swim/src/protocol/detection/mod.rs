@@ -333,6 +333,9 @@ impl Detection {
     /// Once a period, a random member is probed.
     fn on_tick(&mut self, cx: &mut Context<'_>) {
         cx.emit(ToReplica::LookForVoters);
+        if reconnect::is_stranded(cx) {
+            self.timers.set(Timer::Reconnect, cx.now);
+        }
         self.unanswered.expire(cx.config, cx.now);
         let interval = match cx.config.parts.stretch_period {
             true => self.health.stretch(cx.config.period),

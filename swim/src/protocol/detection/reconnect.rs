@@ -19,7 +19,7 @@ const SEEKERS: u32 = 8;
 
 impl Detection {
     pub(super) fn reconnect(&mut self, cx: &mut Context<'_>) {
-        let is_lost = cx.agreed.quorum(&cx.around()) == Quorum::Lost;
+        let is_lost = cx.agreed.quorum(&cx.around()) == Quorum::Lost || is_stranded(cx);
         let interval = if is_lost {
             interval_without_quorum(cx)
         } else {
@@ -49,6 +49,14 @@ impl Detection {
         }
         cx.emit(ToParticipation::CheckSeeds { retry_silent });
     }
+}
+
+/// Whether the only member that this node has met went away before it was admitted. Nobody else
+/// knows of it, so it must not wait until its sign of the quorum has aged.
+pub(super) fn is_stranded(cx: &Context<'_>) -> bool {
+    cx.members.present() == 1
+        && cx.agreed.admitted_instance(&cx.me.name) != Some(cx.me.instance)
+        && cx.agreed.quorum(&cx.around()) == Quorum::Held
 }
 
 /// Non-voters look too: restarted voters may know nobody else, and their last decision may have

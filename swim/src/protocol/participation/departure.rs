@@ -47,6 +47,7 @@ struct Farewell {
     seq: u32,
     /// The instance of each other voter when this began.
     voters: Vec<(Name, Option<Instance>)>,
+    coordinator: Option<Name>,
     since: Time,
     /// From then on, it waits only for members that have acknowledged.
     patient_until: Time,
@@ -70,6 +71,14 @@ impl Farewell {
         let most_stop = stopping > 0 && 2 * stopping >= self.voters.len();
         most_stop && cx.now >= self.patient_until
             || cx.now.since(self.since) >= PATIENCE.0 && self.voters.iter().any(has_restarted)
+    }
+
+    /// Only the coordinator knew whether leases on other members depend on this restart.
+    fn has_coordinator_restarted(&self, cx: &Context<'_>) -> bool {
+        let mut voters = self.voters.iter();
+        let coordinator = voters.find(|(name, _)| Some(name) == self.coordinator.as_ref());
+        cx.now.since(self.since) >= PATIENCE.0
+            && coordinator.is_some_and(|(name, before)| instance_of(name, cx) > *before)
     }
 }
 
@@ -238,6 +247,7 @@ impl Participation {
             .collect();
         self.departure.farewell = Some(Farewell {
             voters,
+            coordinator: cx.agreed.leader_name(),
             since: cx.now,
             sent,
             acked,
@@ -266,7 +276,8 @@ impl Participation {
                 .agreed
                 .voter()
                 .leaves_as_voter(counts, cx.agreed, &cx.around());
-        let is_overtaken = self.departure.is_urgent && farewell.is_overtaken(cx);
+        let is_overtaken = self.departure.is_urgent && farewell.is_overtaken(cx)
+            || self.departure.retires_until.is_none() && farewell.has_coordinator_restarted(cx);
         if is_done || is_overtaken || cx.now >= farewell.until {
             return self.halt(Lifecycle::Left, Some(Stop::Left), cx);
         }

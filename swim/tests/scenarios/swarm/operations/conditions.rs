@@ -252,4 +252,6 @@ fn shared_conditions_do_no_harm() {
         // A non-voter is back before the last agent has stopped.
         .chain([756, 1380])
         .for_each(|seed| run_in(seed, None));
+    // A worker meets only a server that stops. The coordinator is back before two servers exit.
+    [443, 568].into_iter().for_each(run);
 }
