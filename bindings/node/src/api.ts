@@ -424,7 +424,7 @@ export interface EndpointEvent {
   /**
    * For `endpoint-ended`, it is a cause of `app-down`, or `not-resumed` if the app was not attached
    * again within `restart_grace` after its agent stopped. Otherwise it is the endpoint's `reason`,
-   * or `ending` if the cause of its end is not known yet. More values may be added.
+   * or `missing` if it is not known yet whether it has ended. More values may be added.
    */
   cause: string;
   /** The app's attachment number. */

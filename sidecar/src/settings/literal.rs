@@ -40,8 +40,7 @@ pub(super) fn unexpanded(text: &str) -> Option<&'static str> {
 }
 
 /// Whether the value of a tag continues with what looks like another tag.
-fn joined_tags(given: &Given) -> Option<String> {
-    let (key, value) = given.text.split_once('=')?;
+pub(crate) fn contains_tags(value: &str) -> bool {
     let is_name = |name: &str| {
         !name.is_empty()
             && name
@@ -49,11 +48,16 @@ fn joined_tags(given: &Given) -> Option<String> {
                 .all(|one| one.is_alphanumeric() || "-_./".contains(one))
     };
     let mut rest = value.split([',', ' ', ';']).skip(1);
+    rest.any(|part| part.split_once('=').is_some_and(|(name, _)| is_name(name)))
+}
+
+fn joined_tags(given: &Given) -> Option<String> {
+    let (key, value) = given.text.split_once('=')?;
     let advice = match given.place {
         Place::Variable(_) => "separate them with commas",
         Place::File { .. } => "write each on a line of its own below [tags]",
         Place::Flag(_) | Place::Preset(_) | Place::BuiltIn(_) => "repeat the flag for each",
     };
-    rest.any(|part| part.split_once('=').is_some_and(|(name, _)| is_name(name)))
+    contains_tags(value)
         .then(|| format!("the tag {key} has the value {value:?}; for several tags, {advice}"))
 }

@@ -11,7 +11,7 @@ mod file;
 mod flags;
 mod interface;
 mod layer;
-mod literal;
+pub(crate) mod literal;
 mod lookalikes;
 mod misplaced;
 mod preset;

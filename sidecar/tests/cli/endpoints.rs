@@ -168,6 +168,26 @@ fn catching_up_reports_the_ends_that_the_local_agent_has_missed() {
 }
 
 #[test]
+fn an_end_while_its_agent_was_down_is_not_repeated_by_catching_up() {
+    let voter = Agent::start(&TestDir::new(), "voter");
+    let [mut local, mut peer] = ["local", "peer"].map(|name| join(&voter, name, "5m"));
+    let (mut first, mut last) = (worker(&peer, "first"), worker(&voter, "last"));
+    let handler = handler(&local);
+    runs(&handler, 2);
+    peer.crash();
+    first.type_line("echo ends; exit 1");
+    first.stdout.line("the end", |line| line == "ends");
+    peer.start_again();
+    ends(&handler, 1);
+    local.stop();
+    last.type_line("exit");
+    last.wait();
+    local.start_again();
+    await_run(&handler, "endpoint-ended voter last exited");
+    assert_eq!(ends(&handler, 2).len(), 2, "{}", handler.log());
+}
+
+#[test]
 fn a_death_is_dated_by_its_verdict_and_says_that_the_agent_hung() {
     let voter = Agent::start_with(&TestDir::new(), "voter", &["--stall-timeout=2s"]);
     let (hung, _observer) = (join(&voter, "hung", "0s"), join(&voter, "other", "0s"));

@@ -128,3 +128,11 @@ fn a_change_is_published_while_writes_fail_and_stored_afterwards() {
     crash_and_start(&mut agent);
     assert_eq!(listed(&agent), ["disk bad api"]);
 }
+
+#[test]
+fn several_tags_in_one_word_are_kept_with_a_warning() {
+    let agent = start(&TestDir::new(), "");
+    let set = muster_tests::output(&mut agent.ask(&["tag", "set", "zone=a,role=db"]));
+    assert!(String::from_utf8_lossy(&set.stderr).contains("separate words"));
+    assert_eq!(listed(&agent), ["zone a,role=db api"]);
+}

@@ -145,8 +145,8 @@ pub(super) fn endpoint_event(schema: &mut Schema) {
 
 const ENDPOINT_CAUSES: &str = "For `endpoint-ended`, it is a cause of `app-down`, or \
     `not-resumed` if the app was not attached again within `restart_grace` after its agent \
-    stopped. Otherwise it is the endpoint's `reason`, or `ending` if the cause of its end is not \
-    known yet. More values may be added.";
+    stopped. Otherwise it is the endpoint's `reason`, or `missing` if it is not known yet \
+    whether it has ended. More values may be added.";
 
 pub(super) fn causes() -> Vec<&'static str> {
     let mut causes = vec![

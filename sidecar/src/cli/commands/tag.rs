@@ -4,8 +4,9 @@ use clap::{Args, Subcommand};
 use muster_client::{AsyncClient, Error, operations};
 
 use crate::cli::output::table::{Cell, Style, Table, Tone};
-use crate::cli::output::{Format, print_json, print_line, print_lines};
+use crate::cli::output::{Format, notice, print_json, print_line, print_lines};
 use crate::cli::{Failure, OutputArgs};
+use crate::settings::literal::contains_tags;
 
 const EXAMPLES: &str = "\
 Tags are key-value pairs that all members see in `muster members`. A member can have up to 64 tags,
@@ -56,6 +57,11 @@ pub(crate) async fn run(client: &AsyncClient, args: &TagArgs) -> Result<(), Fail
         TagCommand::Set { tags } => {
             for (key, value) in tags {
                 client.set_tag(key, value).await?;
+                if contains_tags(value) {
+                    notice!(
+                        "the tag {key:?} is now {value:?}; give several tags as separate words"
+                    );
+                }
             }
             Ok(())
         }

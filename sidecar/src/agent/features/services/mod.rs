@@ -8,6 +8,7 @@ mod address;
 mod checker;
 mod checks;
 mod configured;
+mod contact;
 mod drain;
 mod heartbeats;
 mod members;
@@ -151,7 +152,7 @@ struct Services {
 impl Feature for Services {
     /// Copies the node's changes to the shared catalog.
     fn deliver(&mut self, handle: &Handle) {
-        handle.end_unexplained_runs();
+        handle.review_vanished_runs();
         let updates = std::iter::from_fn(|| handle.change(Node::poll_service_update));
         let (updates, state): (Vec<_>, _) = (updates.collect(), handle.read(Node::catalog_state));
         if !updates.is_empty() || state != self.state {

@@ -1,9 +1,9 @@
 //! Follows each run of an endpoint, and publishes the events `endpoint-*` (design: Services).
 //!
-//! A run is one process. It lasts over restarts of its agent, and ends when its endpoint vanishes
-//! from the catalog, or belongs to another process.
+//! A run is one process. It lasts over restarts of its agent, and ends when its endpoint has
+//! vanished from the catalog for a known cause, or belongs to another process.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,13 +13,17 @@ use muster_swim::{
     ServiceUpdate, State, Time,
 };
 
+use super::contact::Contact;
 use crate::agent::events::Types;
 use crate::agent::handle::Handle;
 use crate::shapes::{self, Details};
 
-/// How long the end of a run waits for its cause. That can be in a manifest that is still being
-/// fetched, or in the verdict on a member that has begun to leave.
+/// How long a vanished endpoint may take to return, or to show the cause of its end. Its app may
+/// still be attaching to a restarted agent, or its manifest may still be on its way.
 const CAUSE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The least time between two reviews of the vanished endpoints.
+const REVIEW_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The member, the app and the service.
 type Key = (Name, Arc<str>, String);
@@ -28,37 +32,38 @@ struct Run {
     endpoint: Endpoint,
     /// `None` while this agent has only seen it retained.
     attached: Option<(Instance, Attachment)>,
-    /// When it vanished from the catalog, if the cause is not known yet.
+    /// When it vanished from the catalog, if it is missing there.
     vanished: Option<Time>,
 }
 
 #[derive(Default)]
 pub(in crate::agent) struct Runs {
     all: BTreeMap<Key, Run>,
-    /// Those that wait for their cause, in the order in which they vanished.
-    unexplained: VecDeque<(Time, Key)>,
+    vanished: BTreeSet<Key>,
+    contact: Contact,
+    next_review: Time,
     /// Until the catalog is synchronized, its changes may be old news.
     is_publishing: bool,
 }
 
 impl Handle {
-    /// Ends the runs that have waited too long for their cause.
-    pub(super) fn end_unexplained_runs(&self) {
-        let runs = &mut *self.runs();
-        while let Some((vanished, _)) = runs.unexplained.front()
-            && self.clock().now().since(*vanished) >= CAUSE_TIMEOUT
-            && let Some((vanished, key)) = runs.unexplained.pop_front()
-        {
-            let run = runs.all.get(&key);
-            if run.is_some_and(|run| run.vanished == Some(vanished)) {
-                runs.end(&key, shapes::app_down_details(AppDownCause::Unknown), self);
-            }
+    /// Ends the runs whose endpoints have vanished, once that is certain.
+    pub(super) fn review_vanished_runs(&self) {
+        let (runs, now) = (&mut *self.runs(), self.clock().now());
+        if now < runs.next_review {
+            return;
+        }
+        runs.next_review = now + REVIEW_INTERVAL;
+        self.read(|node| runs.contact.update(node, now));
+        for key in runs.vanished.clone() {
+            runs.end_if_explained(&key, self);
         }
     }
 
     /// Call this for each change of the catalog.
     pub(super) fn follow_runs(&self, updates: &[ServiceUpdate], state: CatalogState) {
         let runs = &mut *self.runs();
+        self.read(|node| runs.contact.update(node, self.clock().now()));
         for update in updates {
             runs.apply(update, self);
         }
@@ -135,6 +140,7 @@ impl Runs {
             self.end(&key, shapes::app_down_details(cause), handle);
         }
         let earlier = self.all.remove(&key);
+        self.vanished.remove(&key);
         let run = Run {
             endpoint,
             attached: attached.or(earlier.as_ref().and_then(|run| run.attached)),
@@ -147,25 +153,36 @@ impl Runs {
     }
 
     fn vanish(&mut self, key: Key, handle: &Handle) {
+        let Some(run) = self.all.get_mut(&key).filter(|run| run.vanished.is_none()) else {
+            return;
+        };
+        let was_listed = run.is_listed();
+        run.vanished = Some(handle.clock().now());
         self.end_if_explained(&key, handle);
-        if let Some(run) = self.all.get_mut(&key).filter(|run| run.vanished.is_none()) {
-            let (now, was_listed) = (handle.clock().now(), run.is_listed());
-            run.vanished = Some(now);
+        if let Some(run) = self.all.get(&key) {
             if self.is_publishing && was_listed {
                 run.publish_listing(handle);
             }
-            self.unexplained.push_back((now, key));
+            self.vanished.insert(key);
         }
     }
 
     fn end_if_explained(&mut self, key: &Key, handle: &Handle) {
+        let (Some(run), now) = (self.all.get_mut(key), handle.clock().now()) else {
+            return;
+        };
         let member = handle.read(|node| node.member(key.0.as_str()));
-        if let Some(cause) = self.all.get(key).and_then(|run| run.cause_of_end(member)) {
+        let cause = run.take_ending(member.as_ref()).or_else(|| {
+            let since = self.contact.reliable_since(now)?;
+            run.cause_of_absence(member.as_ref(), since, now)
+        });
+        if let Some(cause) = cause {
             self.end(key, cause, handle);
         }
     }
 
     fn end(&mut self, key: &Key, cause: Details, handle: &Handle) {
+        self.vanished.remove(key);
         if let Some(run) = self.all.remove(key)
             && self.is_publishing
         {
@@ -186,7 +203,6 @@ impl Run {
         attached: Option<(Instance, Attachment)>,
     ) -> Option<AppDownCause> {
         match (self.attached, attached) {
-            _ if self.vanished.is_some() => Some(AppDownCause::Unknown),
             (Some(old), Some(new)) if old.0 == new.0 => {
                 (old != new).then_some(AppDownCause::Unknown)
             }
@@ -197,26 +213,45 @@ impl Run {
         }
     }
 
-    /// Why its endpoint has vanished. `None` if its member does not show that yet.
-    fn cause_of_end(&self, member: Option<MemberInfo>) -> Option<Details> {
+    /// How its process has ended, if its member says so. A wrapper whose command ended while the
+    /// agent was down attaches again to report that, and the history knows only that attachment.
+    fn take_ending(&mut self, member: Option<&MemberInfo>) -> Option<Details> {
+        let member = member?;
+        let app = member.apps.get(&self.endpoint.app)?;
+        let ending = App::ending(app)?;
+        self.attached = Some((member.instance, app.attachment));
+        Some(shapes::app_down_details(AppDownCause::Ended(ending)))
+    }
+
+    /// Why its endpoint has vanished, unless it may still return. This agent's knowledge has been
+    /// reliable since `reliable_since`.
+    fn cause_of_absence(
+        &self,
+        member: Option<&MemberInfo>,
+        reliable_since: Time,
+        now: Time,
+    ) -> Option<Details> {
+        let vanished = self.vanished?;
+        let is_overdue = now.since(vanished.max(reliable_since)) >= CAUSE_TIMEOUT;
+        let not_resumed = || shapes::with_cause("not-resumed");
         let Some(member) = member else {
-            return Some(shapes::app_down_details(AppDownCause::Unknown));
+            let cause = self.endpoint.is_retained.then(not_resumed);
+            return cause.or_else(|| Some(shapes::app_down_details(AppDownCause::Unknown)));
         };
-        let app = member.apps.get(&self.endpoint.app);
+        let present = (member.apps.get(&self.endpoint.app)).map(|app| app.attachment);
         let (instance, attachment) = self.attached.unzip();
-        let cause = match (app.and_then(App::ending), member.state) {
-            (Some(ending), _) => AppDownCause::Ended(ending),
-            _ if self.endpoint.is_retained => return Some(shapes::with_cause("not-resumed")),
-            (None, State::Dead) => AppDownCause::MemberDead,
-            (None, State::Left) => AppDownCause::MemberLeft,
-            _ if instance.is_some_and(|instance| instance != member.instance) => {
-                let instance = member.instance;
-                AppDownCause::MemberReplaced { instance }
+        let has_restarted = instance != Some(member.instance);
+        let cause = match member.state {
+            State::Dead | State::Left if self.endpoint.is_retained => return Some(not_resumed()),
+            State::Dead => AppDownCause::MemberDead,
+            State::Left => AppDownCause::MemberLeft,
+            _ if has_restarted => {
+                // A grace that expired while this agent was cut off proves nothing.
+                let has_expired = self.endpoint.is_retained && vanished >= reliable_since;
+                return (is_overdue || has_expired && present.is_none()).then(not_resumed);
             }
-            _ if app.map(|app| app.attachment) != attachment => AppDownCause::Unknown,
-            (None, State::Alive | State::Suspect | State::Degraded | State::Unreachable) => {
-                return None;
-            }
+            _ if is_overdue || present != attachment => AppDownCause::Unknown,
+            State::Alive | State::Suspect | State::Degraded | State::Unreachable => return None,
         };
         Some(shapes::app_down_details(cause))
     }
@@ -228,7 +263,7 @@ impl Run {
             "endpoint-unlisted"
         };
         let (_, reason) = shapes::endpoint_health(&self.endpoint);
-        let cause = self.vanished.map_or(reason, |_| "ending");
+        let cause = self.vanished.map_or(reason, |_| "missing");
         self.publish(kind, shapes::with_cause(cause), handle);
     }
 
