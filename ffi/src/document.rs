@@ -174,7 +174,7 @@ impl Event {
         let is_of_endpoint =
             is_listed || matches!(kind, EventKind::EndpointUnlisted | EventKind::EndpointEnded);
         let endpoint = is_of_endpoint.then(|| Endpoint::parse(&document, is_listed));
-        let runs = document["endpoints"].as_array().filter(|_| is_reset);
+        let runs = document["endpoints"].as_array();
         Ok(Event {
             kind,
             type_name,

@@ -49,15 +49,15 @@ impl Client {
     }
 
     /// Like [`watch`](Client::watch), for the events of these services' endpoints. If `types` is
-    /// empty, the stream has only those. [`Message::endpoint_event`](crate::Message::endpoint_event)
-    /// reads all their fields.
+    /// empty, the stream has only those.
+    /// [`Message::endpoint_event`](crate::Message::endpoint_event) reads all their fields.
     ///
     /// ```no_run
     /// use muster_client::{Client, StreamData};
     ///
     /// for item in Client::find(None)?.watch_services(&["worker"], None, &["endpoint-ended"])? {
     ///     if let StreamData::Event(event) = item? {
-    ///         println!("the worker on {} has ended: {:?}", event.member.name, event.details.cause);
+    ///         println!("ended on {}: {:?}", event.member.name, event.details.cause);
     ///     }
     /// }
     /// # Ok::<(), muster_client::Error>(())

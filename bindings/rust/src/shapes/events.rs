@@ -105,9 +105,9 @@ pub struct Details {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub by: Option<String>,
     /// How the probes failed: this agent's own (`member-suspect`), or those behind the verdict
-    /// (`member-dead` with cause `convicted`). `refused` means that the agent has crashed, `stalled`
-    /// that it hangs, `cut-off` that its host does not answer, and `replaced` that another process
-    /// has its address.
+    /// (`member-dead` with cause `convicted`). `refused` means that the agent has crashed,
+    /// `stalled` that it hangs, `cut-off` that its host does not answer, and `replaced` that
+    /// another process has its address.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "schema", schemars(extend("enum" = schema::SILENCES)))]
     pub silence: Option<Word>,

@@ -31,8 +31,8 @@ pub struct Registration {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = i32::MAX)))]
     pub pid: Option<i32>,
-    /// The port that clients connect to, or 0 for none. That is the default if `service` is set. All
-    /// other fields except `pid` require one of the two.
+    /// The port that clients connect to, or 0 for none. That is the default if `service` is set.
+    /// All other fields except `pid` require one of the two.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub port: Option<u16>,
     /// The name of the service. The default is the app's name.

@@ -43,8 +43,8 @@ impl MemberList {
         MemberList::new(handle, begin, b"", wanted)
     }
 
-    /// A [`Reset`] event with all members and the stream's endpoints, and the cursor after which the
-    /// stream continues.
+    /// A [`Reset`] event with all members and the stream's endpoints, and the cursor after which
+    /// the stream continues.
     pub(crate) fn reset(
         handle: &Handle,
         reason: &'static str,

@@ -224,7 +224,7 @@ impl ActiveTerm<'_> {
         let Some(entry) = roster.entry(name.as_str()) else {
             cx.schedule_work();
             let removal = roster.removal(name.as_str());
-            if removal.is_some_and(|of| !of.is_retired) {
+            if removal.is_some_and(|removal| !removal.is_retired) {
                 self.term.retiring.insert(name.clone());
                 return None;
             }

@@ -54,7 +54,7 @@ impl Learner {
         // Without a spare member, a voter keeps its slot even when it is retired.
         let is_expected = |name: &&Name| {
             let removal = roster.removal(name.as_str());
-            removal.is_none_or(|of| !of.is_retired)
+            removal.is_none_or(|removal| !removal.is_retired)
         };
         let members = roster.entries().iter().map(|of| &of.name);
         members

@@ -105,7 +105,8 @@ impl Published {
                     return None;
                 };
                 let service = slot.service.as_ref();
-                let service = service.filter(|service| of.is_none_or(|of| of == service.name))?;
+                let service =
+                    service.filter(|service| of.is_none_or(|name| name == service.name))?;
                 let note = match self.record.apps.get(&slot.app).map(|app| &app.state) {
                     Some(AppState::Up { note, .. }) => Arc::clone(note),
                     Some(AppState::Down(_)) | None => Arc::default(),

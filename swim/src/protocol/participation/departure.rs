@@ -334,8 +334,8 @@ fn is_whole_cluster_stopping(since: Time, cx: &mut Context<'_>) -> bool {
     voter.do_all_others_stop(since, &cx.around())
 }
 
-/// On the coordinator: the members that may still be handing over their vote. If it stops just after
-/// the cut that replaced one, that member would wait for it until the leave timeout.
+/// On the coordinator: the members that may still be handing over their vote. If it stops just
+/// after the cut that replaced one, that member would wait for it until the leave timeout.
 fn replaced_voters(cx: &Context<'_>) -> Vec<Name> {
     if cx.agreed.leader_name().as_ref() != Some(&cx.me.name) {
         return Vec::new();

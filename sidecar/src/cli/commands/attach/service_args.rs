@@ -57,7 +57,8 @@ pub(super) struct ServiceArgs {
     #[command(flatten)]
     pub(super) endpoint: EndpointArgs,
 
-    /// Health check: http:/PATH, https:/PATH, a URL, tcp, tcp:PORT or none [default with a port: tcp]
+    /// Health check: http:/PATH, https:/PATH, a URL, tcp, tcp:PORT or none [default with a port:
+    /// tcp]
     #[arg(long, value_name = "CHECK", requires = "endpoint", group = "checks")]
     check: Option<Check>,
 
