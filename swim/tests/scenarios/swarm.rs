@@ -722,3 +722,9 @@ fn seeds_150_to_199() {
 fn a_voter_that_withholds_its_views_still_votes() {
     run(34);
 }
+
+/// The voters had marked the member as unreachable, which hid that it was no longer `left`.
+#[test]
+fn a_refuted_departure_is_an_event() {
+    run(1235);
+}

@@ -38,8 +38,8 @@ impl Membership {
         let unreachable = |cause| Some(EventKind::Unreachable { cause });
         let updated = is_updated.then_some(EventKind::Updated);
         // While the voters consider it unreachable, this node's own opinion changes nothing.
-        let is_agreed =
-            held.is_some() && cx.agreed.is_unreachable(info.name.as_str(), info.instance);
+        let is_agreed = held_status.is_some_and(|status| status != Status::Left)
+            && cx.agreed.is_unreachable(info.name.as_str(), info.instance);
         let (first, second) = match member.statement.status {
             Status::Alive | Status::Unreachable if is_agreed => (updated, None),
             Status::Alive if info.state == State::Unreachable => {
