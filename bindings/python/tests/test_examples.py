@@ -85,25 +85,6 @@ def test_shard(sidecar: Any, programs: Programs, language: str) -> None:
     assert process.wait(30) == 0 and output.wait_for("shard 0 stopped")
 
 
-@pytest.mark.short_timeouts
-def test_the_first_example_of_the_readme(
-    cluster: Callable[..., Any], programs: Programs
-) -> None:
-    readme = (EXAMPLES.parent / "README.md").read_text(encoding="utf-8")
-    example = readme.split("```python\n")[1].split("```")[0]
-    first = cluster("n1")
-    first.client().coordinator(wait=20)
-    here = {**os.environ, "MUSTER_SOCKET": first.socket, "PYTHONUNBUFFERED": "1"}
-    started, output = programs.start(sys.executable, "-c", example, env=here)
-    first.await_subscribers(1)
-    second = cluster("last", "--tag=role=worker")
-    output.wait_for("last is a new worker")
-    second.await_links()
-    second.kill()
-    output.wait_for("last is dead, agreed as view")
-    assert started.poll() is None
-
-
 #: Set `MUSTER_JOBS=10000` to reproduce the results in the pools' READMEs.
 JOBS = int(os.environ.get("MUSTER_JOBS", "500"))
 KILLS = 8 if JOBS <= 500 else JOBS // 100

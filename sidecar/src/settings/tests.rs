@@ -358,8 +358,7 @@ fn bad_files_are_refused_with_line_column_field_and_range() {
         ),
         (
             "[tags]\nzone = 3",
-            "2:8: tags.zone is 3, but must be key=value without control characters, at most 64 \
-             tags and 1024 bytes in total",
+            "2:8: tags.zone must be a string; put its value in quotes",
         ),
         (
             "ring = 3",

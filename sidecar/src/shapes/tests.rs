@@ -147,7 +147,7 @@ fn details_are_flattened_into_the_event() {
                 },
             },
             "member-dead",
-            json!({"cause": "convicted", "grounds": grounds("unreached")}),
+            json!({"cause": "convicted", "silence": "refused", "grounds": grounds("unreached")}),
         ),
         (
             EventKind::Dead {

@@ -129,7 +129,7 @@ fn an_invalid_parameter_is_reported_with_the_valid_values() {
             "/v1/events?since=1.-1",
             "two decimal numbers joined by a dot",
         ),
-        ("/v1/events?from=1.1", "since and types"),
+        ("/v1/events?from=1.1", "since, types and service"),
     ];
     world.run(async |_| {
         for (path, expected) in cases {
