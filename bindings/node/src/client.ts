@@ -8,7 +8,7 @@ import { type CallOptions, type Called, callAll, callOne } from "./calls/caller.
 import type { Handler } from "./calls/consumer.js";
 import { Inbox, type InboxOptions } from "./calls/inbox.js";
 import { UsageError, VersionMismatch, isProblem } from "./errors.js";
-import { Events, type WatchOptions } from "./events.js";
+import { Events, type ServiceEvents, type WatchOptions } from "./events.js";
 import { parse, stringify } from "./json.js";
 import { Lock, type LockOptions } from "./leases/lock.js";
 import { Worker, type WorkerOptions } from "./leases/worker.js";
@@ -53,8 +53,11 @@ export interface LiveMembersOptions extends LiveOptions {
   tags?: Record<string, string> | undefined;
 }
 
-/** Maps each event type: those of endpoints to `Then`, and all others to `Else`. */
-type IfEndpoint<Type, Then, Else> = Type extends api.EndpointEvent["type"] ? Then : Else;
+/** The events of `watchServices`. Those of members and apps come only if `Type` names one. */
+type ServiceEvent<Type> =
+  | api.EndpointEvent
+  | api.Reset
+  | (Type extends api.EndpointEvent["type"] ? never : api.StreamData);
 
 export interface ServiceOptions extends RequestOptions {
   /** An endpoint must have all of them. */
@@ -252,9 +255,7 @@ export class Client {
    * @example
    * for await (const event of await client.watch({ types: ["member-dead"] })) console.log(event);
    */
-  async watch<Type extends string = never>(
-    options: WatchOptions<Type> = {},
-  ): Promise<Events<api.StreamData | IfEndpoint<Type, api.EndpointEvent, never>>> {
+  async watch(options: WatchOptions = {}): Promise<Events> {
     schema.check(options, schema.WATCH);
     return Events.open(this.#agent, options);
   }
@@ -271,14 +272,15 @@ export class Client {
    */
   async watchServices<Type extends string = never>(
     names: string | readonly string[],
-    options: WatchOptions<Type> = {},
-  ): Promise<Events<api.EndpointEvent | api.Reset | IfEndpoint<Type, never, api.StreamData>>> {
+    options: Omit<WatchOptions, "types"> & { types?: readonly Type[] | undefined } = {},
+  ): Promise<ServiceEvents<ServiceEvent<Type>>> {
     schema.check(options, schema.WATCH);
     const services = [names].flat();
     if (services.length === 0 || services.some((name) => typeof name !== "string" || !name)) {
       throw new UsageError(`the services are ${show(names)}: pass a name, or an array of names`);
     }
-    return Events.open(this.#agent, { ...options, services });
+    const events = await Events.open(this.#agent, { ...options, services });
+    return events as ServiceEvents<ServiceEvent<Type>>;
   }
 
   /** Attaches this process as an app, so that all members learn when it starts and ends. */

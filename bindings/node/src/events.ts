@@ -1,4 +1,4 @@
-import type { EndpointEvent, StreamData } from "./api.js";
+import type { StreamData } from "./api.js";
 import { checkMilliseconds, query } from "./arguments.js";
 import { Silent, isTransient } from "./errors.js";
 import { parse } from "./json.js";
@@ -16,16 +16,21 @@ const READ_AHEAD = 1024;
 /** No agent has issued this cursor, so the stream begins with a `reset`. */
 const UNKNOWN_CURSOR = "0.0";
 
-export interface WatchOptions<Type extends string = string> extends RequestOptions {
+export interface WatchOptions extends RequestOptions {
   /** The cursor of an event or a member list, after which the stream starts. */
   since?: string | undefined;
   /** Starts with a `reset` that has the current state, unless `since` is given. */
   initial?: boolean | undefined;
   /** The event types. `reset` is always sent; those of locks, shards and endpoints, if named. */
-  types?: readonly Type[] | undefined;
+  types?: readonly string[] | undefined;
   /** Cancels opening the stream, and later ends the iteration. */
   signal?: AbortSignal | undefined;
 }
+
+/** Like `Events`, for a stream that has the events of endpoints. */
+export interface ServiceEvents<Data>
+  extends AsyncIterableIterator<Data>,
+    Omit<Events, keyof AsyncIterableIterator<Data>> {}
 
 interface StreamOptions extends WatchOptions {
   services?: readonly string[];
@@ -35,13 +40,11 @@ interface StreamOptions extends WatchOptions {
  * The agent's events. The stream reconnects, and resumes after the last event. If events were
  * lost, as when the agent restarts, it yields a `reset`. Leaving a `for await` loop closes it.
  */
-export class Events<Data extends StreamData | EndpointEvent = StreamData>
-  implements AsyncIterableIterator<Data>, Disposable
-{
+export class Events implements AsyncIterableIterator<StreamData>, Disposable {
   readonly #agent: Agent;
   readonly #options: StreamOptions;
   readonly #reconnects: boolean;
-  readonly #queue = new Queue<Data>();
+  readonly #queue = new Queue<StreamData>();
   readonly #opened = new Deferred();
   #exchange: Exchange | undefined;
   /** For the next attempt to connect, or for the silence of the connection. */
@@ -60,15 +63,15 @@ export class Events<Data extends StreamData | EndpointEvent = StreamData>
   }
 
   /** @internal */
-  static async open<Data extends StreamData | EndpointEvent = StreamData>(
+  static async open(
     agent: Agent,
     options: StreamOptions,
     { reconnects } = { reconnects: true },
-  ): Promise<Events<Data>> {
+  ): Promise<Events> {
     const { signal } = options;
     const ms = checkMilliseconds("timeoutMs", options.timeoutMs ?? TIMEOUT_MS);
     signal?.throwIfAborted();
-    const events = new Events<Data>(agent, options, reconnects);
+    const events = new Events(agent, options, reconnects);
     const exchange = events.#connect();
     const fail = (error: Error) => events.#end(error);
     const cancel = limit(ms, signal, () => fail(exchange.timeoutError(ms)), fail);
@@ -86,14 +89,14 @@ export class Events<Data extends StreamData | EndpointEvent = StreamData>
     return this.#isConnected;
   }
 
-  async next(): Promise<IteratorResult<Data, undefined>> {
+  async next(): Promise<IteratorResult<StreamData, undefined>> {
     if (this.#queue.length === 0) this.#exchange?.resume();
     const next = await this.#queue.next();
     if (!next.done) this.#returned = next.value.cursor;
     return next;
   }
 
-  return(): Promise<IteratorResult<Data, undefined>> {
+  return(): Promise<IteratorResult<StreamData, undefined>> {
     this.close();
     return Promise.resolve({ done: true, value: undefined });
   }
@@ -146,7 +149,7 @@ export class Events<Data extends StreamData | EndpointEvent = StreamData>
   #onMessage(id: string | undefined, data: string): void {
     if (data !== "") {
       this.#returned = this.cursor;
-      this.#queue.push(parse(data) as Data);
+      this.#queue.push(parse(data) as StreamData);
       if (this.#queue.length >= READ_AHEAD) this.#exchange?.pause();
     }
     this.#received = id ?? this.#received;

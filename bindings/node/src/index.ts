@@ -33,7 +33,7 @@ export {
   UsageError,
   VersionMismatch,
 } from "./errors.js";
-export { Events, type WatchOptions } from "./events.js";
+export { Events, type ServiceEvents, type WatchOptions } from "./events.js";
 export { Lock, type LockOptions } from "./leases/lock.js";
 export type { ShardHandler } from "./leases/session.js";
 export { Shard, shardOf } from "./leases/shard.js";

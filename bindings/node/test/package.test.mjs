@@ -68,15 +68,12 @@ describe("the package", { concurrency: true }, () => {
     write("streams.mts", `
       import { type Events, type WatchOptions, type api, connect } from "muster-cluster";
       const client = await connect();
-      // A stream's type has the events of endpoints only if it requests them.
+      // Only the streams of services have the events of endpoints in their type.
       type Others = api.Event | api.ShardEvent | api.Reset;
       const options: WatchOptions = {};
       const streams: Events[] = [await client.watch(), await client.watch(options)];
       for await (const event of streams[0]) event satisfies Others;
       for await (const event of await client.watch({ types: ["app-down"] })) event satisfies Others;
-      for await (const event of await client.watch({ types: ["endpoint-ended", "member-dead"] })) {
-        if (event.type === "endpoint-ended") event.endpoint satisfies api.Endpoint;
-      }
       for await (const event of await client.watchServices("web")) {
         if (event.type !== "reset") event.endpoint satisfies api.Endpoint;
       }
