@@ -104,6 +104,10 @@ impl Features {
         self.calls.called_shard(offer)
     }
 
+    pub(crate) fn call_consumer(&self, offer: OfferId) -> Option<calls::ConsumerId> {
+        self.calls.consumer_of(offer)
+    }
+
     pub(crate) fn poll_call(&mut self, cx: &mut Context<'_>) -> Option<CallUpdate> {
         self.calls.poll_news(cx)
     }

@@ -85,8 +85,8 @@ pub(crate) enum ToMembership {
     Retire,
     /// The apps of this instance that are not in its record.
     UnrecordedApps(Name, Instance, Apps),
-    /// A local program has begun or ceased to hold the lock with this token.
-    Holds(Token, bool),
+    /// A local program has begun or ceased to hold this lock with this token.
+    Holds(Name, Token, bool),
 }
 
 #[derive(Debug)]

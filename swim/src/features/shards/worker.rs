@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use blake2::{Blake2s256, Digest};
+
 use super::message::{DETAILS, Failed, MAX_AGE_SECONDS, Owned, Report, Spec, Version};
 use super::{NewWorker, ShardError, WaitReason, WorkerId};
 use crate::base::{Time, Token};
@@ -78,9 +80,10 @@ impl Hold {
 impl Worker {
     pub(super) fn new(new: NewWorker, id: WorkerId) -> Worker {
         let generated = || {
-            // The id itself must stay secret.
-            let hash = xxhash_rust::xxh3::xxh3_64(&id.0.to_le_bytes());
-            Name::new(&format!("{:012x}", hash >> 16)).expect("hex digits are a valid name")
+            // The name is public and the id is secret, so the hash must not be invertible.
+            let hash = Blake2s256::digest(id.0.to_le_bytes());
+            let digits: String = hash[..6].iter().map(|byte| format!("{byte:02x}")).collect();
+            Name::new(&digits).expect("hex digits are a valid name")
         };
         Worker {
             spec: Spec {

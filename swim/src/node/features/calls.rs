@@ -164,6 +164,13 @@ impl Node {
         self.on_calls(now, |calls, cx| calls.undo_begin(offer, cx));
     }
 
+    /// The consumer that a call is offered to, or that has begun it. The ID of an offer is easy to
+    /// guess, so check this before you pass on a program's request. See the example of
+    /// [`Node::attend`].
+    pub fn call_consumer(&self, offer: OfferId) -> Option<ConsumerId> {
+        self.features.call_consumer(offer)
+    }
+
     /// Answers a call that has begun. Status 0 means success. See the example of [`Node::attend`].
     pub fn answer_call(
         &mut self,

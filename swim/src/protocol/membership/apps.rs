@@ -133,8 +133,14 @@ impl Membership {
         self.publish_apps(self.local_apps.clone(), cx);
     }
 
-    pub(super) fn set_held(&mut self, token: Token, is_held: bool, cx: &mut Context<'_>) {
-        if self.local_apps.set_held(token, is_held) {
+    pub(super) fn set_held(
+        &mut self,
+        lock: Name,
+        token: Token,
+        is_held: bool,
+        cx: &mut Context<'_>,
+    ) {
+        if self.local_apps.set_held(lock, token, is_held) {
             self.publish_apps(self.local_apps.clone(), cx);
         }
     }

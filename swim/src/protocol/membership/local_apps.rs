@@ -1,6 +1,6 @@
 //! This member's apps and services, and how they are divided between its record and its manifest.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use super::health_check::{CheckResult, CheckState, Thresholds};
 use crate::base::{Time, Token, limits};
 use crate::members::{
     App, AppError, AppHealth, AppState, Apps, Attachment, Contents, Ending, EndpointState,
-    Manifest, Service, ServiceError, Slot, SlotState, Summary, check_note,
+    Manifest, Name, Service, ServiceError, Slot, SlotState, Summary, check_note,
 };
 
 /// An app that is a service; see the example of
@@ -50,7 +50,7 @@ pub(super) struct LocalApps {
     pub(super) is_leaving: bool,
     pub(super) grace: Duration,
     /// The tokens of the locks that local programs hold.
-    held: Arc<BTreeSet<Token>>,
+    held: Arc<BTreeMap<Token, Name>>,
 }
 
 #[derive(Clone, Debug)]
@@ -111,7 +111,7 @@ impl LocalEndpoint {
             _ if apps.is_draining || apps.is_in_maintenance => {
                 with_note(EndpointState::MemberDraining)
             }
-            _ if lock.is_some_and(|(_, token)| !apps.held.contains(&token)) => {
+            _ if lock.is_some_and(|(lock, token)| !apps.holds(lock, token)) => {
                 with_note(EndpointState::NotHolder)
             }
             Some((None, _)) => with_note(EndpointState::Starting),
@@ -218,10 +218,18 @@ impl LocalApps {
         Ok(())
     }
 
+    /// The name counts too. Otherwise an endpoint that names one lock with the later token of
+    /// another would unlist the endpoint of the first one's holder.
+    fn holds(&self, lock: &str, token: Token) -> bool {
+        self.held
+            .get(&token)
+            .is_some_and(|held| held.as_str() == lock)
+    }
+
     /// Returns whether an endpoint belongs to that lock.
-    pub(super) fn set_held(&mut self, token: Token, is_held: bool) -> bool {
+    pub(super) fn set_held(&mut self, lock: Name, token: Token, is_held: bool) -> bool {
         match is_held {
-            true => Arc::make_mut(&mut self.held).insert(token),
+            true => Arc::make_mut(&mut self.held).insert(token, lock),
             false => Arc::make_mut(&mut self.held).remove(&token),
         };
         let mut locks = self

@@ -152,7 +152,7 @@ impl Membership {
             ToMembership::Supersede(instance) => self.supersede(instance, cx),
             ToMembership::NameTaken(addr, instance) => self.on_name_taken(addr, instance, cx),
             ToMembership::Leave => self.leave(cx),
-            ToMembership::Holds(token, is_held) => self.set_held(token, is_held, cx),
+            ToMembership::Holds(lock, token, is_held) => self.set_held(lock, token, is_held, cx),
             ToMembership::SetLoss(loss) => self.set_loss(loss.as_ref(), cx),
             ToMembership::Addressed => self.on_addressed(cx),
             ToMembership::AnnounceStop => self.announce_stop(cx),

@@ -3,7 +3,7 @@
 use muster_swim::sim::{Cluster, Launch, Pid};
 use muster_swim::{
     Failure, FailureKind, LockAnswer, LockEnding, LockError, LockId, LockTicket, LockUpdate,
-    LostCause, Registration, Service, Token,
+    LostCause, Name, NewLock, Registration, Service, Token,
 };
 
 use super::{ask, leads, new, read_for, until_held};
@@ -116,6 +116,35 @@ impl Race {
         assert!(all_list(&race.cluster, "n1"));
         race
     }
+}
+
+#[test]
+fn the_later_token_of_another_lock_does_not_unlist_the_holders_endpoint() {
+    let mut race = Race::serving();
+    let other = NewLock {
+        name: Name::new("other").expect("a valid name"),
+        app: None,
+        value: String::new(),
+        timeout: None,
+    };
+    race.cluster
+        .lock(race.pids[3], other)
+        .expect("there is room");
+    race.run(500);
+    let later = Token(race.token.0 + 1);
+    let ticket = race
+        .cluster
+        .list_locks(race.pids[4], Name::new("other").ok());
+    let Ok(LockAnswer::Locks(locks)) = race.answer(ticket) else {
+        panic!("the coordinator answers");
+    };
+    assert_eq!(
+        locks[0].holder.as_ref().map(|holder| holder.token),
+        Some(later)
+    );
+    race.publish(3, later);
+    race.run(500);
+    assert!(all_list(&race.cluster, "n1"));
 }
 
 #[test]

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 
 use super::{Calls, Consumer, SLACK, Stage, Timer, TopicKey, expiry};
 use crate::base::{Binding, limits};
+use crate::features::calls::internal::INTERNAL_CONSUMER;
 use crate::features::calls::{
     CallContext, CallOutcome, CallUpdate, ConsumerId, NotDone, Offer, OfferError, OfferId, Unknown,
 };
@@ -241,6 +242,11 @@ impl Calls {
         self.callee.offers.get(&id)?.shard
     }
 
+    /// The consumer that a call is offered to, or that has begun it.
+    pub(crate) fn consumer_of(&self, id: OfferId) -> Option<ConsumerId> {
+        self.callee.offers.get(&id)?.stage.consumer()
+    }
+
     /// Finishes a call with its consumer's answer.
     pub(crate) fn answer_offer(
         &mut self,
@@ -254,6 +260,8 @@ impl Calls {
         }
         let offer = self.callee.offers.get(&id).ok_or(OfferError::Gone)?;
         match offer.stage {
+            // A program could otherwise answer for this member, as the coordinator of locks.
+            Stage::Begun(INTERNAL_CONSUMER) => return Err(OfferError::Gone),
             Stage::Begun(_) => {}
             Stage::Offered(_) | Stage::Confirming(_) => return Err(OfferError::NotBegun),
             Stage::Unconfirmed | Stage::Queued | Stage::Done(_) => return Err(OfferError::Gone),

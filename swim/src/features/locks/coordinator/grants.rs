@@ -125,6 +125,14 @@ impl Coordinator {
         let ends = cx.claim_expiry(want.left_ms);
         let table = self.table();
         let name = want.name.clone();
+        // A renewal names only the token. If this claim were accepted, the renewals of the lock
+        // that already has the token would be refused.
+        if table
+            .with_token(token)
+            .is_some_and(|(lock, _)| *lock != name)
+        {
+            return Stand::Lost(LostCause::Unknown);
+        }
         let lock = table.locks.get(&name);
         let holder = lock.and_then(|lock| lock.holder.as_ref());
         let is_same = holder.is_some_and(|holder| holder.token == token);

@@ -145,6 +145,34 @@ fn a_claim_is_kept_while_the_previous_coordinator_may_have_renewed_it() {
     assert!(coordinator.other_has_it(Duration::from_secs(1)));
 }
 
+#[test]
+fn a_claim_does_not_displace_another_lock_with_the_same_token() {
+    let mut coordinator = Coordinator::new();
+    coordinator.former_until = coordinator.now + Duration::from_secs(6);
+    let token = Some(Token(7));
+    let wants = vec![Want { token, ..want() }];
+    assert_eq!(
+        held(&coordinator.ask(wanting(requester(), false, wants))),
+        token
+    );
+    let other = Requester {
+        name: name("m4"),
+        ..requester()
+    };
+    let wants = vec![Want {
+        token,
+        name: name("other"),
+        ..want()
+    }];
+    assert_eq!(held(&coordinator.ask(wanting(other, false, wants))), None);
+    let renewed = coordinator.ask(Request::Renew {
+        from: requester(),
+        tokens: vec![Token(7)],
+        limit_ms: None,
+    });
+    assert!(matches!(renewed, Response::Renewed { lost, .. } if lost.is_empty()));
+}
+
 /// A suspended program counts as having lost its lock, even if its request was closed before the
 /// lease expired. A release that a tolerated outage has delayed does not.
 #[test]

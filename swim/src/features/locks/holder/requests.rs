@@ -107,7 +107,7 @@ impl Holder {
             return;
         };
         if let Stage::Held(hold) = &wanted.stage {
-            cx.emit(ToMembership::Holds(hold.token, false));
+            cx.emit(ToMembership::Holds(wanted.name.clone(), hold.token, false));
 
             self.failures.note_release(&wanted.name, hold.token, cx.now);
         }
@@ -565,7 +565,7 @@ impl Holder {
             Stage::Waits { .. } | Stage::Offered(_) => (cx.now, Duration::ZERO, lease),
         };
         if !matches!(&wanted.stage, Stage::Held(hold) if hold.resumes_in.is_none()) {
-            cx.emit(ToMembership::Holds(token, true));
+            cx.emit(ToMembership::Holds(wanted.name.clone(), token, true));
         }
         let until = lease.until();
         wanted.stage = Stage::Held(Hold {
@@ -654,7 +654,7 @@ impl Holder {
             false => LostCause::Unread,
         };
         let cause = cause.unwrap_or(own);
-        cx.emit(ToMembership::Holds(hold.token, false));
+        cx.emit(ToMembership::Holds(wanted.name.clone(), hold.token, false));
         self.timers.cancel(&Timer::Lost(id));
         wanted.stage = Stage::Lost;
         self.news.push_back(LockUpdate::Lost { lock: id, cause });
