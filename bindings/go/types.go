@@ -596,7 +596,7 @@ type lockLine struct {
 	// unsure, full, no-coordinator, earlier-release.
 	Reason string `json:"reason,omitempty"`
 	// Needed to resume the lock; do not share it. With `Muster-Resume`, it is in the first `held`
-	// line, and again whenever it changes.
+	// line, and again whenever it changes, which it may with each renewal.
 	Secret string `json:"secret,omitempty"`
 	// The request's state: `waiting`, `held`, `lost` or `refused`. The last two are final.
 	State string `json:"state"`

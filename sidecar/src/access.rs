@@ -1,6 +1,7 @@
 //! Access control for the local API, based on the peer credentials of a connection.
 
 mod accounts;
+mod rights;
 
 use std::cell::RefCell;
 use std::fmt;
@@ -12,6 +13,7 @@ use nix::sys::socket::{getsockopt, sockopt};
 
 pub use self::accounts::UnknownName;
 pub(crate) use self::accounts::{AccountKind, KnownIds, user_name};
+pub(crate) use self::rights::{CONSUL_HTTP, Grant, Requester, RightKind, Rights};
 use crate::proc_status::StatusFile;
 
 /// The access rules of the local socket.
@@ -150,7 +152,7 @@ impl Rules {
             || groups
                 .iter()
                 .filter_map(|group| group_ids.get(group))
-                .any(|group| peer.gid == group || peer.groups.contains(&group))
+                .any(|group| peer.is_in_group(group))
     }
 }
 
@@ -191,6 +193,10 @@ impl Peer {
         let mut file = StatusFile::open(u32::try_from(self.pid).ok()?).ok()?;
         let status = file.read().ok()?;
         (status.uid == self.uid && status.gid == self.gid).then_some(status.groups)
+    }
+
+    fn is_in_group(&self, gid: u32) -> bool {
+        self.gid == gid || self.groups.contains(&gid)
     }
 
     /// The process name, if the process is still running and visible from here.

@@ -698,8 +698,9 @@ export interface HistoryRecord {
   /**
    * The type of an event or of a condition, or `lock-failed`, `lock-lost`, `shard-failed`,
    * `shard-lost`, `resolved`, `member-retired`, `agent-started`, `agent-stopped`, `agent-crashed`,
-   * `clock-set`, `lock-paused`, `lock-resumed`, `lock-moved`, `lock-revoked`, `run-started`,
-   * `run-exited`, `run-interrupted` or `run-missed`.
+   * `clock-set`, `lock-paused`, `lock-resumed`, `lock-moved`, `lock-revoked`, `key-rotated`,
+   * `member-removed`, `cluster-recovered`, `run-started`, `run-exited`, `run-interrupted` or
+   * `run-missed`.
    */
   type: string;
   /** The member's name. */
@@ -708,7 +709,7 @@ export interface HistoryRecord {
   app?: string;
   /** The app's attachment. */
   attachment?: bigint;
-  /** For a suspicion, or the crash of a local app: the agent that has recorded it. */
+  /** For a suspicion, a removal, or the crash of a local app: the agent that has recorded it. */
   by?: string;
   /** Why it happened. */
   cause?: string;
@@ -776,7 +777,10 @@ export interface HistoryRecord {
   under_lock?: string;
   /** For the same types: how long a silence usually lasts before the first suspicion. */
   unnoticed_ms?: number;
-  /** The user on `member` that paused, resumed, moved or revoked the lock, or ran its cron job. */
+  /**
+   * The user that has requested an operation, or has run a cron job. It is on the member `by`, or
+   * else on `member`.
+   */
   user?: string;
   /** The member's zone. */
   zone?: string;
@@ -1031,7 +1035,7 @@ export interface LockLine {
     | "earlier-release";
   /**
    * Needed to resume the lock; do not share it. With `Muster-Resume`, it is in the first `held`
-   * line, and again whenever it changes.
+   * line, and again whenever it changes, which it may with each renewal.
    */
   secret?: string;
   /** The fencing token, which is larger than that of any earlier holder (`held`). */

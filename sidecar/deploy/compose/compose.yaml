@@ -29,6 +29,8 @@ x-sidecar: &sidecar
     MUSTER_DATA_DIR: /var/lib/muster/data
     # This group may use locks, shards, apps, services, calls and ledgers, but not administer the agent or the cluster.
     MUSTER_APP_GROUPS: "65532"
+    # Each agent serves one app, which may use every name, and set every tag but `zone`.
+    MUSTER_APP_RIGHTS: "@65532 lock:* shard:* service:* ledger:* call:* answer:* tag:*,consul-http service:*"
     MUSTER_HTTP: 0.0.0.0:7980
   networks: [cluster]
   read_only: true

@@ -113,6 +113,9 @@ spec:
             - { name: MUSTER_DATA_DIR, value: /var/lib/muster/data }
             # This group may use locks, shards, apps, services, calls and ledgers, but not administer the agent or the cluster.
             - { name: MUSTER_APP_GROUPS, value: "65532" }
+            # The agent serves only this pod, so its apps may use every name, and set every tag but `zone`.
+            - name: MUSTER_APP_RIGHTS
+              value: "@65532 lock:* shard:* service:* ledger:* call:* answer:* tag:*,consul-http service:*"
             - { name: MUSTER_LOG_FORMAT, value: "json" }
           ports:
             - { name: muster-udp, containerPort: 7946, protocol: UDP }

@@ -68,11 +68,13 @@ impl AccountKind {
         })
     }
 
-    /// Whether the name is known not to exist. A failed lookup does not make a setting invalid,
+    /// Fails if the name is known not to exist. A failed lookup does not make a setting invalid,
     /// because systemd does not restart an agent whose settings are.
-    pub(crate) fn lacks(self, name: &str) -> bool {
-        self.id_of(name)
-            .is_err_and(|unknown| unknown.failure.is_none())
+    pub(crate) fn check(self, name: &str) -> Result<(), UnknownName> {
+        match self.id_of(name) {
+            Err(unknown) if unknown.failure.is_none() => Err(unknown),
+            Ok(_) | Err(_) => Ok(()),
+        }
     }
 }
 

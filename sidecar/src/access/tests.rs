@@ -7,7 +7,7 @@ fn names_and_ids_are_resolved() {
     assert_eq!(AccountKind::User.id_of("root"), Ok(0));
     assert_eq!(AccountKind::Group.id_of("4242"), Ok(4242));
     assert_eq!(user_name(0).as_deref(), Some("root"));
-    assert!(AccountKind::User.lacks("ro\0ot"));
+    assert!(AccountKind::User.check("ro\0ot").is_err());
     let error = AccountKind::Group
         .id_of("no such group")
         .expect_err("not there");

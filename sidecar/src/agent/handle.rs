@@ -22,6 +22,7 @@ use super::blocking;
 use super::command::{Command, CommandError, Outcome, ReloadAnswer, ReloadError, Request};
 use super::features::Runs;
 use super::recorder::Recorder;
+use super::rights::CurrentRights;
 use super::states::States;
 use super::storage::StoreMetrics;
 use super::trigger::{JobId, Trigger};
@@ -37,6 +38,9 @@ const CLEANUP: Duration = Duration::from_secs(1);
 
 /// How far the loop may be behind its deadline before it counts as stuck.
 const STUCK_AFTER: Duration = Duration::from_secs(10);
+
+/// The first format of the data directory that only agents open which sign their secrets.
+const SIGNING_FORMAT: u64 = 4;
 
 /// A handle to the running node. It is cheap to clone, and cannot be sent to another thread.
 #[derive(Clone)]
@@ -79,6 +83,9 @@ struct Shared {
     /// Weak, because its tasks have handles.
     executor: RefCell<Weak<LocalExecutor<'static>>>,
     listeners: Cell<Listeners>,
+    rights: RefCell<CurrentRights>,
+    /// The format of the data directory at the start, if there is one.
+    found_format: Cell<Option<u64>>,
 }
 
 /// The bound addresses of the optional listeners.
@@ -127,6 +134,8 @@ impl Handle {
             cleanup: RefCell::default(),
             executor: RefCell::default(),
             listeners: Cell::default(),
+            rights: RefCell::default(),
+            found_format: Cell::default(),
             node: RefCell::new(node),
             log,
             clock,
@@ -250,6 +259,26 @@ impl Handle {
     pub(super) fn set_store_metrics(&self, metrics: StoreMetrics) {
         // An agent has only one store.
         let _ = self.0.store.set(metrics);
+    }
+
+    pub(super) fn current_rights(&self) -> RefMut<'_, CurrentRights> {
+        self.0.rights.borrow_mut()
+    }
+
+    pub(crate) fn set_found_format(&self, format: Option<u64>) {
+        self.0.found_format.set(format);
+    }
+
+    /// Whether a client may still come from an agent of release 0.6, which signed nothing. The
+    /// leases of that agent end soon after this one has joined.
+    pub(crate) fn may_follow_unsigning_release(&self) -> bool {
+        let lease = self.read(|node| node.effective_settings().lease);
+        let is_recent = |admitted| self.clock().now().since(admitted) < lease;
+        self.0
+            .found_format
+            .get()
+            .is_none_or(|format| format < SIGNING_FORMAT)
+            && self.recorder().admitted().is_none_or(is_recent)
     }
 
     pub(super) fn runs(&self) -> RefMut<'_, Runs> {

@@ -25,6 +25,8 @@ mod reactor;
 mod recorder;
 pub(crate) mod report;
 pub(crate) mod required_app;
+pub(crate) mod resume_key;
+mod rights;
 mod sockets;
 pub(crate) mod state_file;
 mod states;

@@ -19,7 +19,7 @@ const FRESH: Duration = Duration::from_secs(10);
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How often the names in the access rules are resolved again.
-const REFRESH: Duration = Duration::from_secs(5);
+pub(super) const REFRESH: Duration = Duration::from_secs(5);
 
 /// Its lock allows one lookup at a time.
 #[derive(Debug, Default)]

@@ -39,6 +39,7 @@ pub use crate::{
 };
 
 use crate::access::Rules;
+use crate::agent::resume_key::ResumeKey;
 use crate::agent::{Handle, refresh_ids};
 
 /// Serves the UNIX socket until the future is dropped, and then removes the socket file.
@@ -66,7 +67,8 @@ pub(crate) async fn serve_with_rules(
     rules: Rules,
     stop: impl Future<Output = ()>,
 ) {
-    let shared = state::Shared::new(handle, rules);
+    let key = ResumeKey::load(listener.path().to_owned(), handle.paths().data_dir).await;
+    let shared = state::Shared::new(handle, rules).with_key(key);
     let refresh = refresh_ids(Rc::clone(&shared.rules));
     let serve = server::run(listener, http, shared, server::Bounds::default(), stop);
     or(serve, refresh).await;

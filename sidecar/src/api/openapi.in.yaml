@@ -19,7 +19,8 @@ info:
     HTTP/1.1 and JSON on the agent's UNIX socket: `curl --unix-socket $SOCK http://muster/v1/members`. Any process that
     can open the socket has read access, unless the agent has a list of readers. Locks, shards, apps, calls and ledgers
     need the class `app` (`app_users`, `app_groups`), and administration needs the class `admin` (`allow_users`,
-    `allow_groups`). Root and the agent's user may do everything.
+    `allow_groups`). Root and the agent's user may do everything. The setting `app_rights` restricts the class `app` to
+    the names that it grants, which may include tags.
     The optional TCP listener (`--http`) serves the same paths
     read-only. It requires `Host` to be an IP address, `localhost` or a name in `http_hosts`, and rejects cross-site
     requests from browsers. Later releases may add fields and values, but never rename them. `HEAD` works wherever `GET`
@@ -1477,7 +1478,8 @@ paths:
       operationId: reload
       summary: Reload the settings file and the key file.
       description: >-
-        Does the same as `SIGHUP`, and returns the outcome. The agent applies the services, `log_level`, `tags`,
+        Does the same as `SIGHUP`, and returns the outcome. The agent applies the services, `app_rights`,
+        `log_level`, `tags`,
         `key_file`, `key_grace`, `plaintext`, `restart_grace`, `service_dir`, `outage_tolerance`,
         `termination_grace`, `lease`, `stall_timeout` and `suspicion`.
       responses:

@@ -218,6 +218,8 @@ async fn run_instance(
     let (handle, requests) = Handle::new(node, Rc::new(events.into()), clock);
     handle.set_paths(agent::paths(&settings, data_dir));
     handle.set_executor(&executor);
+    handle.set_found_format(store.as_ref().map(Store::found_format));
+    handle.set_rights(settings.rights.clone());
     handle.start_tags(tag_store).await;
     handle.start_history(&settings, data_dir);
     handle.start_services(&settings, services, log.is_none());

@@ -36,7 +36,7 @@ open_enum! {
         ShardLost = "shard-lost",
         Resolved = "resolved",
     }
-    includes Condition, Action, Run
+    includes Condition, Action, Operation, Run
 }
 
 closed_enum! {
@@ -56,6 +56,15 @@ closed_enum! {
         Resumed = "lock-resumed",
         Moved = "lock-moved",
         Revoked = "lock-revoked",
+    }
+}
+
+closed_enum! {
+    /// What an operator has done to the cluster.
+    pub(crate) enum Operation {
+        KeyRotated = "key-rotated",
+        MemberRemoved = "member-removed",
+        ClusterRecovered = "cluster-recovered",
     }
 }
 
@@ -134,7 +143,7 @@ open_enum! {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Topic {
     Member,
-    /// The coordinator or the quorum.
+    /// The coordinator, the quorum, or an operation.
     Cluster,
     /// The agent that has made the record.
     Agent,
@@ -156,7 +165,10 @@ impl Kind {
             | Kind::MemberDead
             | Kind::MemberLeft
             | Kind::MemberRetired => Topic::Member,
-            Kind::CoordinatorChanged | Kind::QuorumLost | Kind::QuorumRegained => Topic::Cluster,
+            Kind::CoordinatorChanged
+            | Kind::QuorumLost
+            | Kind::QuorumRegained
+            | Kind::Operation(_) => Topic::Cluster,
             Kind::SelfRemoved
             | Kind::SelfReadmitted
             | Kind::AgentStarted

@@ -22,7 +22,7 @@ pub(crate) use coverage::Coverage;
 pub(crate) use file::HistoryFile;
 pub(crate) use held::{HeldLeases, Lease};
 pub(crate) use incidents::{Query, find_incidents};
-pub(crate) use kinds::{Action, Cause, Condition, Health, Kind, Run, Silence};
+pub(crate) use kinds::{Action, Cause, Condition, Health, Kind, Operation, Run, Silence};
 pub(crate) use line::Line;
 pub(crate) use record::{
     Record, START, from_event, is_crash, is_failure_of_work, is_standby_note, prevailing_silence,

@@ -203,7 +203,8 @@ pub(super) fn is_condition(record: &Record) -> bool {
 
 /// Whether it is about an operator's action or a cron job, other than the job's failure.
 pub(super) fn is_action_or_run(record: &Record) -> bool {
-    matches!(record.kind, Kind::Action(_)) || is_of_run(record) && !is_failure_of_work(record)
+    matches!(record.kind, Kind::Action(_) | Kind::Operation(_))
+        || is_of_run(record) && !is_failure_of_work(record)
 }
 
 pub(super) fn is_of_run(record: &Record) -> bool {
@@ -240,6 +241,7 @@ pub(super) fn is_reported(record: &Record) -> bool {
                 | Kind::ShardLost
                 | Kind::AgentCrashed
                 | Kind::MemberRetired
+                | Kind::Operation(_)
                 | Kind::Resolved
         )
 }

@@ -37,7 +37,7 @@ use std::time::Duration;
 use muster_swim::{Config, Name, Plaintext, Tags, limits};
 use tracing::level_filters::LevelFilter;
 
-use crate::access::Access;
+use crate::access::{Access, CONSUL_HTTP, Grant, Rights};
 use crate::history::Limits;
 use crate::service::ServiceSpec;
 
@@ -116,6 +116,9 @@ pub struct Settings {
     pub app_users: Vec<String>,
     /// The groups with the same access.
     pub app_groups: Vec<String>,
+    /// The entries of `app_rights` as they were written, and what they grant.
+    app_rights: Vec<String>,
+    pub(crate) rights: Rights,
     /// The TCP address of the read-only API, if it is enabled.
     pub http: Option<SocketAddr>,
     /// The host names that the read-only API accepts in `Host`, in lower case.
@@ -330,6 +333,7 @@ impl Settings {
             matches!(
                 name,
                 "log_level"
+                    | "app_rights"
                     | "tags"
                     | "key_file"
                     | "key_grace"
@@ -397,9 +401,31 @@ impl Settings {
         if self.consul_http.is_none() && !self.consul_write_from.is_empty() {
             doubts.push("consul_write_from has no effect without consul_http".to_owned());
         }
+        doubts.extend(self.rights_doubts().map(str::to_owned));
         doubts.extend(self.service_warnings.iter().map(Problem::to_string));
         doubts.extend(self.services.iter().filter_map(ServiceSpec::dns_warning));
         doubts
+    }
+
+    fn rights_doubts(&self) -> impl Iterator<Item = &'static str> {
+        let subjects = self.rights.by_subject();
+        let has_consul = subjects.contains_key(CONSUL_HTTP);
+        let has_class = !(self.app_users.is_empty() && self.app_groups.is_empty());
+        let known = [
+            (
+                subjects.len() > usize::from(has_consul) && !has_class,
+                "app_rights restricts the clients in app_users and app_groups, but both are \
+                 empty; add its users or groups there",
+            ),
+            (
+                self.rights.is_set() && !has_consul && !self.consul_write_from.is_empty(),
+                "app_rights has no entry for consul-http, so all writes through Consul's API are \
+                 refused; add one, such as \"consul-http service:*\"",
+            ),
+        ];
+        known
+            .into_iter()
+            .filter_map(|(holds, words)| holds.then_some(words))
     }
 
     /// The value of the `preset` setting.
@@ -431,6 +457,8 @@ impl Settings {
             access: Access::default(),
             app_users: Vec::new(),
             app_groups: Vec::new(),
+            app_rights: Vec::new(),
+            rights: Rights::default(),
             http: None,
             http_hosts: Vec::new(),
             service_dir: None,
@@ -495,6 +523,11 @@ fn merge(layers: Layers, problems: &mut Vec<Problem>) -> Settings {
             text: "plaintext is accept, which needs a key; specify one with --key-file".to_owned(),
         });
     }
+    let grants = settings
+        .app_rights
+        .iter()
+        .filter_map(|entry| entry.parse().ok());
+    settings.rights = Rights::new(grants.collect());
     let defined = settings.given.file.services.clone();
     let files = ServiceFiles::read(defined, settings.service_dir.as_deref());
     problems.extend(files.problems);
@@ -537,13 +570,21 @@ pub(crate) const CLOUD_DISCOVERY: &str = "a seed is a host, and no cloud provide
     muster.example.internal";
 
 /// A specific error for values that need more explanation than the list of valid values.
-fn refusal(setting: &Setting, text: &str) -> Option<&'static str> {
+fn refusal(setting: &Setting, text: &str) -> Option<String> {
     // A key with quotes or spaces around it is still a secret.
     let bare = text.trim_matches(['"', '\'', ' ', '\r']);
     match setting.name {
-        "key_file" if values::is_secret(bare) => Some(KEY_INSTEAD_OF_PATH),
-        "bind" | "advertise" | "http" | "dns" | "consul_http" if text.contains('%') => Some(ZONED),
-        "join" if text.contains('=') => Some(CLOUD_DISCOVERY),
+        "key_file" if values::is_secret(bare) => Some(KEY_INSTEAD_OF_PATH.to_owned()),
+        "bind" | "advertise" | "http" | "dns" | "consul_http" if text.contains('%') => {
+            Some(ZONED.to_owned())
+        }
+        "join" if text.contains('=') => Some(CLOUD_DISCOVERY.to_owned()),
+        "app_rights" => {
+            let fault = text.parse::<Grant>().err()?;
+            Some(format!(
+                "the entry {text:?} of app_rights is invalid: {fault}"
+            ))
+        }
         _ => None,
     }
 }
@@ -564,7 +605,7 @@ fn apply<'a>(
             if let Some(text) = refusal(setting, &given.text) {
                 problems.push(Problem::Other {
                     place: given.place.clone(),
-                    text: text.to_owned(),
+                    text,
                 });
                 problems.dedup();
             } else if !setting.take(settings, &given.text) {

@@ -301,6 +301,18 @@ pub static TABLE: &[Setting] = &[
         show: |_| "none".to_owned(),
     },
     Setting {
+        name: "app_rights",
+        doc: "The names that the clients in app_users and app_groups may use. If this is empty, \
+            they may use all names, but set no tags",
+        value_name: "ENTRY",
+        form: Form::List(|s| &mut s.app_rights),
+        allowed: Allowed::Words(
+            "a user, an @group or consul-http, followed by rights such as lock:db service:web-*",
+        ),
+        take: |s, text| push(&mut s.app_rights, MAX_ACCOUNTS, Some(text.to_owned())),
+        show: |_| "none".to_owned(),
+    },
+    Setting {
         name: "allow_users",
         doc: "Users with full access to the API, including keys and the removal of members, in \
             addition to root and the agent's user",

@@ -236,12 +236,12 @@ pub(super) fn mode(text: &str) -> Option<u32> {
 
 /// Accepts an existing user, by name or id.
 pub(super) fn user(text: &str) -> Option<String> {
-    (!text.is_empty() && !AccountKind::User.lacks(text)).then(|| text.to_owned())
+    (!text.is_empty() && AccountKind::User.check(text).is_ok()).then(|| text.to_owned())
 }
 
 /// Accepts an existing group, by name or id.
 pub(super) fn group(text: &str) -> Option<String> {
-    (!text.is_empty() && !AccountKind::Group.lacks(text)).then(|| text.to_owned())
+    (!text.is_empty() && AccountKind::Group.check(text).is_ok()).then(|| text.to_owned())
 }
 
 pub(super) fn count(text: &str, range: RangeInclusive<usize>) -> Option<usize> {

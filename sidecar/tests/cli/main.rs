@@ -40,6 +40,7 @@ mod problems;
 mod release_0_1;
 mod reload;
 mod reset;
+mod resume_secrets;
 mod rtt;
 mod screen;
 mod seccomp;

@@ -5,6 +5,7 @@ mod access;
 mod check_cases;
 mod https;
 mod owners;
+mod rights;
 #[path = "../cli/seccomp.rs"]
 mod seccomp;
 mod socket;

@@ -413,6 +413,42 @@ fn the_chart_offers_every_setting() {
 }
 
 #[test]
+fn a_sidecar_grants_all_names_unless_the_operator_grants_fewer() {
+    let all = "# rights of @65532: lock:* shard:* service:* ledger:* call:* answer:* tag:*";
+    assert!(settings_with(&[]).contains(all));
+    let printed = settings_with(&[r#"--set-json=settings.app_rights=["7 lock:a","7 tag:b"]"#]);
+    assert!(
+        printed.contains("# rights of 7: lock:a tag:b") && !printed.contains(all),
+        "{printed}"
+    );
+    assert!(!render(&["--set=kind=DaemonSet"]).contains("MUSTER_APP_RIGHTS"));
+}
+
+#[test]
+fn the_network_policy_opens_the_http_port_only_to_the_given_peers() {
+    let rules = |values: &[&str]| {
+        let enabled = ["--set=kind=Deployment,networkPolicy.enabled=true"];
+        let resources = parse(&render(&[&enabled, values].concat()));
+        let policy = resources
+            .iter()
+            .find(|resource| resource["kind"] == "NetworkPolicy");
+        policy.expect("it is enabled")["spec"]["ingress"].clone()
+    };
+    let closed = rules(&[]).to_string();
+    assert!(
+        closed.contains("7946") && !closed.contains("7980"),
+        "{closed}"
+    );
+    let open = rules(&[
+        r#"--set-json=networkPolicy.httpFrom=[{"podSelector":{}}]"#,
+        r#"--set-json=networkPolicy.extraIngress=[{"ports":[{"port":8080}]}]"#,
+    ]);
+    assert_eq!(open[1]["ports"][0]["port"], 7980);
+    assert!(open[1]["from"][0]["podSelector"].is_object(), "{open}");
+    assert_eq!(open[2]["ports"][0]["port"], 8080);
+}
+
+#[test]
 fn the_budget_the_spread_and_the_monitor_select_the_pods() {
     let rules = "sidecar/deploy/prometheus/muster.rules.yaml";
     let resources = parse(&render(&[

@@ -144,7 +144,8 @@ pub struct HistoryRecord {
     /// The type of an event or of a condition, or `lock-failed`, `lock-lost`, `shard-failed`,
     /// `shard-lost`, `resolved`, `member-retired`, `agent-started`, `agent-stopped`,
     /// `agent-crashed`, `clock-set`, `lock-paused`, `lock-resumed`, `lock-moved`, `lock-revoked`,
-    /// `run-started`, `run-exited`, `run-interrupted` or `run-missed`.
+    /// `key-rotated`, `member-removed`, `cluster-recovered`, `run-started`, `run-exited`,
+    /// `run-interrupted` or `run-missed`.
     #[serde(rename = "type")]
     pub kind: Word,
     /// The member's name.
@@ -162,7 +163,7 @@ pub struct HistoryRecord {
     /// of its condition, or the instance of a dead member that was removed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub id: Option<u64>,
-    /// For a suspicion, or the crash of a local app: the agent that has recorded it.
+    /// For a suspicion, a removal, or the crash of a local app: the agent that has recorded it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub by: Option<String>,
     /// The lock to whose holder the endpoint belongs.
@@ -189,7 +190,8 @@ pub struct HistoryRecord {
     /// The lock's name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lock: Option<String>,
-    /// The user on `member` that paused, resumed, moved or revoked the lock, or ran its cron job.
+    /// The user that has requested an operation, or has run a cron job. It is on the member `by`,
+    /// or else on `member`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub user: Option<String>,
     /// For `lock-moved`: the member of the chosen waiter.

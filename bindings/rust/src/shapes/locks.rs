@@ -66,7 +66,7 @@ pub struct ResumableLockLine {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub grace_ms: Option<u64>,
     /// Needed to resume the lock; do not share it. With `Muster-Resume`, it is in the first `held`
-    /// line, and again whenever it changes.
+    /// line, and again whenever it changes, which it may with each renewal.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub secret: Option<String>,
 }

@@ -52,6 +52,8 @@ outageTolerance: ""
 # To let the containers next to a sidecar register services through Consul's API, which has no authentication:
 #   consul_http: 127.0.0.1
 #   consul_write_from: [127.0.0.0/8]
+# The containers next to a sidecar may use all names, unless you grant them fewer:
+#   app_rights: ["1000 service:web lock:web-*"]
 # Reserved settings, which are rejected here:
 # - Set through other values: cluster, expect, join, outage_tolerance, dns, dns_domain, dns_ttl.
 # - Set by the chart: name, bind, http, key_file, data_dir, socket, socket_group, app_groups, ephemeral.
@@ -117,6 +119,15 @@ monitoring:
   rules: ""
   # Labels by which your Prometheus selects PodMonitors and PrometheusRules.
   labels: {}
+
+# Restricts who can read the web page, the API and the metrics on port 7980, which have no authentication.
+# It is for a StatefulSet or a Deployment, because a policy does not apply to the host network of a DaemonSet.
+networkPolicy:
+  enabled: false
+  # The peers that may reach that port, such as [{ namespaceSelector: { matchLabels: { name: monitoring } } }].
+  httpFrom: []
+  # A policy closes all other ports of a pod, so list the rules for your containers here: [{ ports: [{ port: 8080 }] }].
+  extraIngress: []
 
 # Limits evictions from a StatefulSet or a Deployment. A DaemonSet needs no budget, because a drain does not evict its pods.
 podDisruptionBudget:

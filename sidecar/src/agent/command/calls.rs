@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use muster_swim::{CallUpdate, Name, NewCall, Offer, OfferId};
+use muster_swim::{CallUpdate, ConsumerId, Name, NewCall, Offer, OfferId};
 use smol::channel::Receiver;
 
 use crate::agent::trigger::Trigger;
@@ -57,11 +57,16 @@ impl Eq for Calling {}
 /// A consumer of one topic's calls. Dropping the last clone unregisters it.
 #[derive(Clone, Debug)]
 pub struct Attending {
+    pub(in crate::agent) id: ConsumerId,
     pub(in crate::agent) trigger: Arc<Trigger>,
     pub(in crate::agent) offers: Receiver<(Offer, Option<u32>)>,
 }
 
 impl Attending {
+    pub(crate) fn id(&self) -> ConsumerId {
+        self.id
+    }
+
     /// The calls that are offered to this consumer, each with its shard if it has one.
     pub(crate) fn offers(&self) -> Receiver<(Offer, Option<u32>)> {
         self.offers.clone()

@@ -97,8 +97,8 @@ impl EventLoop {
         self.watch_keys();
     }
 
-    /// Applies the log level, tags, timing, keys and services, or nothing if there is an error.
-    /// Returns the changed settings that need a restart.
+    /// Applies the log level, tags, timing, keys, rights and services, or nothing if there is an
+    /// error. Returns the changed settings that need a restart.
     fn apply_settings(
         &mut self,
         reloaded: Settings,
@@ -122,6 +122,7 @@ impl EventLoop {
             self.drain_once();
         }
         self.handle.configure_tags(&reloaded);
+        self.handle.set_rights(reloaded.rights.clone());
         self.apply_keys(loaded, reloaded.plaintext.unwrap_or_default(), now);
         if let Some(log) = &self.log {
             log.set_level(reloaded.log_level);

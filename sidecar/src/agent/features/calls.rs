@@ -126,7 +126,11 @@ impl Calls {
         let trigger = handle.on_drop(move |handle, now| {
             handle.feature::<Calls>().remove_consumer(id, handle, now);
         });
-        Attending { trigger, offers }
+        Attending {
+            id,
+            trigger,
+            offers,
+        }
     }
 
     fn remove_consumer(&mut self, id: ConsumerId, handle: &Handle, now: Time) {

@@ -204,7 +204,9 @@ impl Handle {
             names.map_or_else(Default::default, |of| (of.0.to_string(), of.1.to_string()))
         });
         let deadline = resumes_until.and_then(|until| {
-            let earlier = self.recorder().leases.resume(&group, Some(&name))?;
+            let leases = &mut self.recorder().leases;
+            let earlier = (leases.resume(&group, Some(&name)))
+                .or_else(|| leases.resume_shard(&group, owned.first()?.0))?;
             Some(Deadline::resumed(until, &earlier))
         });
         let client = Client {
@@ -314,6 +316,13 @@ impl Handle {
             }
         }
         self.forward_calls_to_released_shards();
+    }
+
+    /// The shards that a worker has not released.
+    pub(crate) fn owned_shards(&self, id: WorkerId) -> BTreeSet<u32> {
+        let shards = self.feature::<Shards>();
+        let owned = shards.clients.get(&id).map(|client| client.owned.keys());
+        owned.into_iter().flatten().copied().collect()
     }
 
     pub(super) fn has_released(&self, id: WorkerId, shard: u32) -> bool {

@@ -33,6 +33,7 @@ pub(crate) struct Store {
     /// The header of a replacement, before its first write.
     header: Header,
     database: Database,
+    found_format: u64,
     /// Dropped last, so that no other agent opens the database before it is closed.
     _lock: ProcessLocal<File>,
 }
@@ -87,6 +88,7 @@ impl Store {
                 ..contents.header.clone()
             },
             database: opened,
+            found_format: contents.header.format,
             _lock: lock,
         };
         let reread = store.database.contents().map_err(io::Error::other);
@@ -129,6 +131,11 @@ impl Store {
             }
             other => other.map(Some),
         }
+    }
+
+    /// The format in which the previous process has left the directory.
+    pub(crate) fn found_format(&self) -> u64 {
+        self.found_format
     }
 
     /// The data directory.

@@ -1,6 +1,7 @@
 //! The streaming response that stays open while an app is attached.
 
 use std::pin::Pin;
+use std::rc::Rc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -12,6 +13,7 @@ use crate::agent::events::ReaderId;
 use crate::agent::{AppSnapshot, Handle, ProcessWatch, Serving};
 use crate::api::request::app_resume;
 use crate::api::state::Stopping;
+use crate::api::state::secrets::Secrets;
 use crate::api::state::sessions::{Holding, Session};
 use crate::service::ServiceSpec;
 use crate::shapes::{self, App, AttachedLine};
@@ -31,7 +33,8 @@ pub(crate) struct AttachedBody {
     process: Option<ProcessWatch>,
     /// Wakes this body on each event, because any event may be the app's end.
     reader: ReaderId,
-    will_resume: bool,
+    /// Set if the client will resume the app.
+    secrets: Option<Rc<Secrets>>,
     /// The last snapshot that was sent.
     snapshot: Option<AppSnapshot>,
     has_sent_first_line: bool,
@@ -47,7 +50,7 @@ impl AttachedBody {
         handle: &Handle,
         (serving, spec): (Serving, Option<ServiceSpec>),
         process: Option<ProcessWatch>,
-        will_resume: bool,
+        secrets: Option<Rc<Secrets>>,
         keep_alive_interval: Duration,
         stopping: Stopping,
     ) -> AttachedBody {
@@ -60,7 +63,7 @@ impl AttachedBody {
             service: spec.map(|spec| (spec.service.name.clone(), spec.dns_warning())),
             process,
             reader: handle.log().borrow_mut().add_reader(),
-            will_resume,
+            secrets,
             snapshot: None,
             has_sent_first_line: false,
             is_finished: false,
@@ -72,7 +75,7 @@ impl AttachedBody {
     }
 
     pub(crate) fn set_session(&mut self, session: Session) {
-        session.hold(Holding::App(self.name.clone()));
+        session.hold(Holding::App(self.name.clone(), Attachment(self.attachment)));
         self._session = Some(session);
     }
 
@@ -81,7 +84,7 @@ impl AttachedBody {
             return Poll::Ready(None);
         }
         let app = self.current_state();
-        let snapshot = self.will_resume.then(|| {
+        let snapshot = self.secrets.is_some().then(|| {
             let attachment = Attachment(self.attachment);
             self.handle
                 .read(|node| AppSnapshot::of(node, &self.name, attachment))
@@ -139,7 +142,11 @@ impl AttachedBody {
         let snapshot = self.snapshot.as_ref();
         let line = ResumableAppLine {
             line,
-            resume: snapshot.map(app_resume::encode),
+            resume: snapshot
+                .zip(self.secrets.as_ref())
+                .map(|(snapshot, secrets)| {
+                    secrets.sign_app(&self.name, &app_resume::encode(snapshot))
+                }),
             ledger_closed: snapshot.is_some_and(|snapshot| snapshot.ledger.is_closed),
             service: self.service.as_ref().map(|(name, _)| name.clone()),
             warning: self

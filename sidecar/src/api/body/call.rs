@@ -18,7 +18,7 @@ use super::delivery_check::DeliveryCheck;
 use super::inbox_answers::{Answered, InboxAnswers};
 use crate::agent::{Attending, Calling};
 use crate::api::state::Stopping;
-use crate::api::state::sessions::Session;
+use crate::api::state::sessions::{Holding, Session};
 use crate::shapes::{CallSummary, Called, Offered};
 
 /// Sends one line for each member that was called, then a summary.
@@ -51,7 +51,7 @@ pub(crate) struct InboxBody {
     keep_alive: Timer,
     keep_alive_interval: Duration,
     stopping: Stopping,
-    pub(crate) session: Option<Session>,
+    _session: Option<Session>,
 }
 
 impl CallBody {
@@ -170,8 +170,15 @@ impl InboxBody {
             keep_alive: Timer::after(keep_alive_interval),
             keep_alive_interval,
             stopping,
-            session: None,
+            _session: None,
         }
+    }
+
+    pub(crate) fn set_session(&mut self, session: Session) {
+        if let Some(attending) = &self.attending {
+            session.hold(Holding::Consumer(attending.id()));
+        }
+        self._session = Some(session);
     }
 
     /// Takes the body of the request, if the inbox was opened with `answers=true`.

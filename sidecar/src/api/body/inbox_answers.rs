@@ -6,7 +6,7 @@ use std::task::{Context, Poll, ready};
 use base64ct::{Base64, Encoding};
 use hyper::body::{Body, Incoming};
 use muster_client::shapes::{AnswerLine, AnswerReceipt};
-use muster_swim::OfferId;
+use muster_swim::{ConsumerId, OfferError, OfferId};
 
 use crate::agent::{CallCommand, Command, Handle};
 use crate::api::problem::{Kind, Problem};
@@ -17,6 +17,7 @@ const LINE_BYTES: usize = 512 * 1024;
 /// The answers on one connection. They are applied one at a time, in order.
 pub(crate) struct InboxAnswers {
     handle: Handle,
+    consumer: ConsumerId,
     /// `None` before the server has passed it on, and after its end.
     body: Option<Incoming>,
     received: Vec<u8>,
@@ -36,9 +37,10 @@ pub(crate) enum Answered {
 }
 
 impl InboxAnswers {
-    pub(crate) fn new(handle: Handle) -> InboxAnswers {
+    pub(crate) fn new(handle: Handle, consumer: ConsumerId) -> InboxAnswers {
         InboxAnswers {
             handle,
+            consumer,
             body: None,
             received: Vec::new(),
             searched: 0,
@@ -60,7 +62,12 @@ impl InboxAnswers {
             }
             match self.take_line() {
                 Ok(Some((id, command))) => {
-                    self.applying = Some(Box::pin(apply(self.handle.clone(), id, command)));
+                    self.applying = Some(Box::pin(apply(
+                        self.handle.clone(),
+                        self.consumer,
+                        id,
+                        command,
+                    )));
                     continue;
                 }
                 Ok(None) => {}
@@ -121,8 +128,17 @@ fn parse(line: &[u8]) -> Result<(u64, CallCommand), Problem> {
     Ok((line.id, command))
 }
 
-async fn apply(handle: Handle, id: u64, command: CallCommand) -> AnswerReceipt {
-    let applied = handle.command(Command::Calls(command)).await;
+/// An inbox answers only the calls that it has received.
+async fn apply(
+    handle: Handle,
+    consumer: ConsumerId,
+    id: u64,
+    command: CallCommand,
+) -> AnswerReceipt {
+    let applied = match handle.read(|node| node.call_consumer(OfferId(id))) == Some(consumer) {
+        true => handle.command(Command::Calls(command)).await,
+        false => Err(OfferError::Gone.into()),
+    };
     receipt(Some(id), applied.err().map(Problem::from))
 }
 

@@ -1,6 +1,7 @@
 //! What the streaming responses of locks and shard workers share: the end of the lease,
 //! keep-alives, and the check that the client reads.
 
+use std::collections::BTreeSet;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, ready};
@@ -17,6 +18,7 @@ use crate::api::problem::Problem;
 use crate::api::request::client_clock::ClientClock;
 use crate::api::state::Stopping;
 use crate::api::state::receipts::{Receipt, Receipts};
+use crate::api::state::secrets::{Held, LeaseKind, Secrets};
 use crate::clock::Clock;
 
 /// A lock or a worker's shards. Dropping it lets the next holder start.
@@ -24,6 +26,8 @@ pub(crate) trait Lease {
     /// What a client presents to resume the lease.
     type Secret;
     type Update: 'static;
+
+    const KIND: LeaseKind;
 
     fn updates(&self) -> Receiver<Self::Update>;
 
@@ -62,6 +66,7 @@ pub(crate) struct LeaseClient {
     pub(crate) keep_alive_interval: Duration,
     pub(crate) stopping: Stopping,
     pub(crate) receipts: Rc<Receipts>,
+    pub(crate) secrets: Rc<Secrets>,
 }
 
 /// What a response must do next.
@@ -128,6 +133,14 @@ impl<L: Lease> LeaseStream<L> {
 
     pub(crate) fn client_clock(&self) -> ClientClock {
         self.client.clock
+    }
+
+    /// The core's secret, signed for the lease that the client has now.
+    pub(crate) fn sign(&self, secret: &str, shards: BTreeSet<u32>, clock: &Clock) -> String {
+        let until = clock.boot_time(self.until);
+        self.client
+            .secrets
+            .sign_lease(L::KIND, secret, &Held { until, shards })
     }
 
     /// Calls `on_read` once the client has read the line for the last update, unless another update

@@ -1,5 +1,6 @@
 //! The streaming response that stays open while a client holds a lock or waits for it.
 
+use std::collections::BTreeSet;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -10,6 +11,7 @@ use smol::channel::Receiver;
 use super::call::line;
 use super::lease::{Effect, Lease, LeaseStream, Step};
 use crate::agent::{Handle, Locking};
+use crate::api::state::secrets::LeaseKind;
 use crate::api::state::sessions::{Holding, Session};
 use crate::shapes;
 
@@ -19,6 +21,8 @@ const WAITER_CHECK: Duration = Duration::from_secs(1);
 impl Lease for Locking {
     type Secret = LockSecret;
     type Update = LockUpdate;
+
+    const KIND: LeaseKind = LeaseKind::Lock;
 
     fn updates(&self) -> Receiver<LockUpdate> {
         self.news()
@@ -39,8 +43,6 @@ impl Lease for Locking {
 pub(crate) struct LockBody {
     handle: Handle,
     stream: LeaseStream<Locking>,
-    /// The last secret that was sent to the client.
-    secret: Option<LockSecret>,
     was_held: bool,
     is_waiting: bool,
     is_stalled: bool,
@@ -52,7 +54,6 @@ impl LockBody {
         LockBody {
             handle: handle.clone(),
             stream,
-            secret: None,
             was_held: false,
             is_waiting: false,
             is_stalled: false,
@@ -108,14 +109,15 @@ impl LockBody {
         let client_clock = self.stream.client_clock();
         update.until = update.until.map(|until| client_clock.convert(until));
         let secret = self.handle.read(|node| node.lock_secret(id));
-        let secret =
-            secret.filter(|secret| update.until.is_some() && self.secret.as_ref() != Some(secret));
+        let secret = secret.filter(|_| update.until.is_some()).map(|secret| {
+            self.stream
+                .sign(&secret.to_string(), BTreeSet::new(), self.handle.clock())
+        });
         let update = ResumableLockLine {
             grace_ms: self.handle.grace_ms(update.lease_ms),
             line: update,
-            secret: secret.as_ref().map(ToString::to_string),
+            secret,
         };
-        self.secret = secret.or(self.secret.take());
         Some(line(&update))
     }
 }

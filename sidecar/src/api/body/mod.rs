@@ -59,7 +59,7 @@ impl ResponseBody {
             ResponseBody::Attached(attached) => attached.set_session(open()),
             ResponseBody::Lock(lock) => lock.session = Some(open()),
             ResponseBody::Worker(worker) => worker.session = Some(open()),
-            ResponseBody::Inbox(inbox) => inbox.session = Some(open()),
+            ResponseBody::Inbox(inbox) => inbox.set_session(open()),
             ResponseBody::Whole(_)
             | ResponseBody::Chunked(_)
             | ResponseBody::Events(_)

@@ -8,12 +8,15 @@ use smol::channel::Receiver;
 use super::call::line;
 use super::lease::{Effect, Lease, LeaseStream, Step};
 use crate::agent::{Handle, Worker};
+use crate::api::state::secrets::LeaseKind;
 use crate::api::state::sessions::Session;
 use crate::shapes;
 
 impl Lease for Worker {
     type Secret = WorkerSecret;
     type Update = WorkerUpdate;
+
+    const KIND: LeaseKind = LeaseKind::Worker;
 
     fn updates(&self) -> Receiver<WorkerUpdate> {
         self.updates.clone()
@@ -37,6 +40,8 @@ pub(crate) struct WorkerBody {
     has_sent_joined: bool,
     /// The number of updates that were sent.
     sent: u64,
+    /// The core's last secret, which it repeats only if the assignment has changed.
+    secret: Option<String>,
     pub(crate) session: Option<Session>,
 }
 
@@ -47,6 +52,7 @@ impl WorkerBody {
             stream,
             has_sent_joined: false,
             sent: 0,
+            secret: None,
             session: None,
         }
     }
@@ -80,6 +86,13 @@ impl WorkerBody {
         let seconds = |time| client_clock.convert(clock.boot_time(time).as_secs_f64());
         let mut update = shapes::shard_line(update, seconds);
         update.grace_ms = self.handle.grace_ms(update.lease_ms);
+        self.secret = update.secret.take().or(self.secret.take());
+        if let (Some(secret), Some(_)) = (&self.secret, update.until) {
+            update.secret = Some(
+                self.stream
+                    .sign(secret, self.handle.owned_shards(id), clock),
+            );
+        }
         line(&update)
     }
 }

@@ -224,7 +224,7 @@ fn refusal(error: &WriteError, caller: IpAddr) -> Refusal {
             );
             return Refusal(StatusCode::FORBIDDEN, text);
         }
-        WriteError::NotOwned(_) => StatusCode::FORBIDDEN,
+        WriteError::NotOwned(_) | WriteError::NoRight(_) => StatusCode::FORBIDDEN,
         WriteError::Busy
         | WriteError::Service(
             ServiceFailure::Command(_)

@@ -10,7 +10,9 @@ use super::state::no_such_member;
 use super::waiting::{switch, timeout};
 use crate::agent::{Command, Outcome};
 use crate::api::body::ResponseBody;
+use crate::api::listener::Caller;
 use crate::api::problem::{Kind, Problem};
+use crate::history::Operation;
 use crate::shapes;
 
 /// The default time to wait for a coordinator.
@@ -114,6 +116,7 @@ impl Handler {
 
     pub(super) async fn remove(
         &self,
+        caller: &Caller,
         name: String,
         query: &[(String, String)],
     ) -> Result<Response<ResponseBody>> {
@@ -131,6 +134,8 @@ impl Handler {
         let Outcome::View(View(view)) = self.ask(command, REMOVAL).await? else {
             unreachable!("a removal is answered with its view")
         };
+        self.record_operation(caller, Operation::MemberRemoved, Some(&name))
+            .await;
         json(StatusCode::OK, &shapes::Removed { name, view })
     }
 }

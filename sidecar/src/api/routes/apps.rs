@@ -6,11 +6,14 @@ use muster_swim::Attachment;
 use rustix::process::Pid;
 
 use super::handler::{Handler, RequestBody, Result, empty, json, unknown_parameter, with_type};
-use crate::agent::{AppCommand, Command, Outcome, ProcessWatch, Serving};
+use crate::access::RightKind;
+use crate::agent::{AppCommand, AppSnapshot, Command, Outcome, ProcessWatch, Serving};
 use crate::api::body::ResponseBody;
 use crate::api::body::app::AttachedBody;
+use crate::api::listener::Caller;
 use crate::api::problem::Problem;
 use crate::api::request::{app_id, app_resume};
+use crate::api::state::secrets::Verified;
 use crate::probe::Finding;
 use crate::service::{Origin, ServiceSpec};
 use crate::shapes::{self, HEALTHS};
@@ -54,6 +57,7 @@ impl Handler {
     /// Attaches an app, which stays up while the response is open.
     pub(super) async fn attach<B: RequestBody>(
         &self,
+        caller: &Caller,
         app: String,
         headers: &HeaderMap,
         body: B,
@@ -64,20 +68,14 @@ impl Handler {
             .await?;
         let spec = ServiceSpec::parse(&app, &rest, Origin::Api)
             .map_err(|error| Problem::invalid(error.text))?;
+        if let Some(spec) = &spec {
+            self.require_right(caller, RightKind::Service, &spec.service.name)
+                .await?;
+        }
         let process = attach.pid.map(process).transpose()?;
         let resume = headers.get("muster-resume");
-        let snapshot = resume.filter(|value| *value != "new").map(|value| {
-            value
-                .to_str()
-                .ok()
-                .and_then(app_resume::decode)
-                .ok_or_else(|| {
-                    Problem::invalid(
-                        "Muster-Resume must be `new`, or the last `resume` value of the app's \
-                     previous attachment",
-                    )
-                })
-        });
+        let snapshot = resume.filter(|value| *value != "new");
+        let snapshot = snapshot.map(|value| self.snapshot_of(&app, value));
         let unchecked = |attached| Serving {
             attached,
             checks: None,
@@ -103,7 +101,7 @@ impl Handler {
             &self.handle,
             (serving, spec),
             process,
-            resume.is_some(),
+            resume.map(|_| self.secrets.clone()),
             keep_alive,
             stopping,
         );
@@ -118,9 +116,28 @@ impl Handler {
         Ok(response)
     }
 
+    /// Reads an app's `resume` value. Only a signed one can claim the ledger of an earlier
+    /// attachment. The rest of it is the app's own state, which it may set anyway.
+    fn snapshot_of(&self, app: &str, value: &HeaderValue) -> Result<AppSnapshot> {
+        let text = value.to_str().unwrap_or_default();
+        let mut snapshot = app_resume::decode(text).ok_or_else(|| {
+            Problem::invalid(
+                "Muster-Resume must be `new`, or the last `resume` value of the app's previous \
+                 attachment",
+            )
+        })?;
+        match self.secrets.verify_app(app, text) {
+            Verified::Valid(()) => {}
+            Verified::Unsigned if self.handle.may_follow_unsigning_release() => {}
+            Verified::Unsigned | Verified::Invalid => snapshot.ledger.member = None,
+        }
+        Ok(snapshot)
+    }
+
     /// Ends an app with the status that it or its parent reports.
     pub(super) async fn end_app<B: RequestBody>(
         &self,
+        caller: &Caller,
         app: String,
         headers: &HeaderMap,
         body: B,
@@ -131,6 +148,7 @@ impl Handler {
             .await?;
         let ending = shapes::ending(&ended).map_err(Problem::invalid)?;
         let attachment = ended.attachment.map(Attachment);
+        self.confirm_own_attachment(caller, &app)?;
         self.command(Command::App(AppCommand::End {
             app,
             attachment,
@@ -143,11 +161,13 @@ impl Handler {
     /// Records an app's health.
     pub(super) async fn report_app<B: RequestBody>(
         &self,
+        caller: &Caller,
         app: String,
         headers: &HeaderMap,
         body: B,
     ) -> Result<Response<ResponseBody>> {
         let (health, note) = self.health_in(headers, body).await?;
+        self.confirm_own_attachment(caller, &app)?;
         self.command(Command::App(AppCommand::Report { app, health, note }))
             .await?;
         Ok(empty(StatusCode::NO_CONTENT))
@@ -156,6 +176,7 @@ impl Handler {
     /// Takes one result of a check that the app's client runs.
     pub(super) async fn report_check<B: RequestBody>(
         &self,
+        caller: &Caller,
         app: &str,
         query: &[(String, String)],
         headers: &HeaderMap,
@@ -166,6 +187,7 @@ impl Handler {
         }
         let id = query.last().map(|(_, id)| id.as_str());
         let finding = self.health_in(headers, body).await?;
+        self.confirm_own_app(caller, app)?;
         self.handle.report_check(app, id, finding).await?;
         Ok(empty(StatusCode::NO_CONTENT))
     }

@@ -17,7 +17,7 @@ use crate::api::body::call::{CallBody, InboxBody, unchecked_key};
 use crate::api::body::delivery_check::DeliveryCheck;
 use crate::api::body::inbox_answers::InboxAnswers;
 use crate::api::body::shard_call::ShardCall;
-use crate::api::listener::ReadCheck;
+use crate::api::listener::{Caller, ReadCheck};
 use crate::api::problem::{Kind, Problem};
 use crate::api::request::client_clock::ClientClock;
 use crate::api::request::query::{name, number};
@@ -207,7 +207,7 @@ impl Handler {
         check: Option<DeliveryCheck>,
         takes_answers: bool,
     ) -> Response<ResponseBody> {
-        let answers = takes_answers.then(|| InboxAnswers::new(self.handle.clone()));
+        let answers = takes_answers.then(|| InboxAnswers::new(self.handle.clone(), attending.id()));
         let body = InboxBody::new(
             attending,
             check,
@@ -219,8 +219,13 @@ impl Handler {
     }
 
     /// Marks a call as started. From now on, a failure makes its outcome `unknown`.
-    pub(super) async fn begin_call(&self, id: &str) -> Result<Response<ResponseBody>> {
+    pub(super) async fn begin_call(
+        &self,
+        caller: &Caller,
+        id: &str,
+    ) -> Result<Response<ResponseBody>> {
         let offer = OfferId(number("the call's ID", id)?);
+        self.require_own_call(caller, offer)?;
         let command = Command::Calls(CallCommand::Begin(offer));
         self.command(command).await?;
         Ok(empty(StatusCode::NO_CONTENT))
@@ -229,6 +234,7 @@ impl Handler {
     /// Passes a consumer's answer to the caller.
     pub(super) async fn answer_call<B: RequestBody>(
         &self,
+        caller: &Caller,
         id: &str,
         query: &[(String, String)],
         body: B,
@@ -246,6 +252,7 @@ impl Handler {
             }
         }
         let body = self.read(body, limits::CALL_BYTES).await?.into();
+        self.require_own_call(caller, offer)?;
         self.command(Command::Calls(CallCommand::Answer {
             offer,
             status,

@@ -5,13 +5,15 @@ use std::time::Duration;
 
 use hyper::header::HeaderMap;
 use hyper::{Response, StatusCode};
-use muster_swim::{Key, KeyId, KeyReport};
+use muster_swim::{Key, KeyId, KeyReport, Keyring};
 
 use super::handler::{Handler, RequestBody, Result, json, unknown_parameter};
 use super::waiting::switch;
 use crate::agent::{Command, KeyCommand, Outcome, generate_key};
 use crate::api::body::ResponseBody;
+use crate::api::listener::Caller;
 use crate::api::problem::{Kind, Problem};
+use crate::history::Operation;
 use crate::settings::key_grace;
 use crate::shapes;
 
@@ -56,8 +58,23 @@ impl Handler {
     }
 
     /// Makes all members encrypt with a key.
-    pub(super) async fn use_key(&self, id: &str) -> Result<Response<ResponseBody>> {
-        self.change_keys(KeyCommand::Use(key_id(id)?)).await
+    pub(super) async fn use_key(
+        &self,
+        caller: &Caller,
+        id: &str,
+    ) -> Result<Response<ResponseBody>> {
+        let primary = || {
+            self.handle
+                .read(|node| node.keyring().map(Keyring::primary))
+        };
+        let before = primary();
+        let response = self.change_keys(KeyCommand::Use(key_id(id)?)).await;
+        // The change is in effect even if some members have not reported it in time.
+        if primary() != before {
+            self.record_operation(caller, Operation::KeyRotated, None)
+                .await;
+        }
+        response
     }
 
     /// Removes a key from all members.

@@ -1,5 +1,6 @@
 //! The parameters and headers that requests for locks and for shards share.
 
+use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::str::FromStr;
 use std::time::Duration;
@@ -13,9 +14,10 @@ use super::handler::{Handler, Result, unknown_parameter};
 use crate::agent::Resumption;
 use crate::api::body::lease::{LeaseClient, LeaseRequest};
 use crate::api::listener::ReadCheck;
-use crate::api::problem::Problem;
+use crate::api::problem::{Kind, Problem};
 use crate::api::request::client_clock::ClientClock;
 use crate::api::request::query::number;
+use crate::api::state::secrets::{Held, LeaseKind, Verified};
 use crate::clock::since_boot;
 
 /// Longer than any lease.
@@ -25,37 +27,64 @@ const LONGEST_LEASE_SECONDS: f64 = 86_400.0;
 pub(super) struct ResumeParameters<'a> {
     pub(super) secret: Option<&'a str>,
     pub(super) until: Option<&'a str>,
-    /// For error messages: what is resumed, and the state of the lines that have these values.
-    subject: &'static str,
+    kind: LeaseKind,
+    /// For error messages: the state of the lines that have these values.
     state: &'static str,
 }
 
 impl ResumeParameters<'_> {
-    pub(super) fn new(subject: &'static str, state: &'static str) -> Self {
+    pub(super) fn new(kind: LeaseKind, state: &'static str) -> Self {
         ResumeParameters {
             secret: None,
             until: None,
-            subject,
+            kind,
             state,
         }
     }
 }
 
 impl Handler {
+    /// Also returns the shards that a resuming worker may claim, unless its secret is unsigned.
     pub(super) fn lease_request<S: FromStr<Err: Display>>(
         &self,
         head: &Parts,
         resume: &ResumeParameters<'_>,
-    ) -> Result<LeaseRequest<S>> {
+    ) -> Result<(LeaseRequest<S>, Option<BTreeSet<u32>>)> {
         let client = LeaseClient {
             read_check: head.extensions.get::<ReadCheck>().cloned(),
             clock: ClientClock::of(&head.headers)?,
             keep_alive_interval: self.keep_alive,
             stopping: self.stopping.clone(),
             receipts: self.receipts.clone(),
+            secrets: self.secrets.clone(),
         };
-        let resumption = self.resumption(resume, &head.headers, client.clock)?;
-        Ok(LeaseRequest::new(client, resumption))
+        let mut resumption = self.resumption(resume, &head.headers, client.clock)?;
+        let held = resume.secret.map(|secret| self.verify(resume.kind, secret));
+        let held = held.transpose()?.flatten();
+        if let (Some(Resumption::Now { until, .. }), Some(held)) = (&mut resumption, &held) {
+            // Otherwise a former holder could present its secret long after its lease has ended.
+            *until = self.handle.clock().time_at(held.until).min(*until);
+        }
+        Ok((
+            LeaseRequest::new(client, resumption),
+            held.map(|held| held.shards),
+        ))
+    }
+
+    /// `None` for a secret that an agent of release 0.6 may have issued.
+    fn verify(&self, kind: LeaseKind, secret: &str) -> Result<Option<Held>> {
+        match self.secrets.verify_lease(kind, secret) {
+            Verified::Valid(held) => Ok(Some(held)),
+            Verified::Unsigned if self.handle.may_follow_unsigning_release() => Ok(None),
+            Verified::Unsigned | Verified::Invalid => Err(Problem::new(
+                Kind::StaleToken,
+                format!(
+                    "this {} cannot be resumed, because its secret is not from an earlier process \
+                     of this agent; stop the work, and send a new request without `resume`",
+                    kind.as_str()
+                ),
+            )),
+        }
     }
 
     /// `None` if the client neither resumes now, nor will after a restart of the agent.
@@ -65,7 +94,7 @@ impl Handler {
         headers: &HeaderMap,
         clock: ClientClock,
     ) -> Result<Option<Resumption<S>>> {
-        let (subject, state) = (given.subject, given.state);
+        let (subject, state) = (given.kind.as_str(), given.state);
         let (secret, until) = match (given.secret, given.until) {
             (Some(secret), Some(until)) => (secret, until),
             (None, None) => return Ok(will_resume(headers, subject)?.then_some(Resumption::Later)),

@@ -6,6 +6,7 @@ use hyper::{Response, StatusCode};
 use muster_swim::{Attachment, Instance, LedgerAnswer, LedgerInfo, LedgerPick, NewLedger, limits};
 
 use super::handler::{Handler, RequestBody, Result, empty, json, unknown_parameter, whole};
+use crate::access::RightKind;
 use crate::agent::{Command, LedgerCommand, Outcome};
 use crate::api::body::ResponseBody;
 use crate::api::listener::Caller;
@@ -60,6 +61,9 @@ impl Handler {
             ledger.attachment.get_or_insert(current);
         }
         let app = app.map(|own| self.id_of(of, own)).transpose()?;
+        if ledger.attachment != Some(Attachment(0)) {
+            self.confirm_own_app(caller, of)?;
+        }
         let _claim = self.claim_write(caller, &ledger)?;
         let written = match app {
             Some(app) => self
@@ -93,9 +97,10 @@ impl Handler {
         }
     }
 
-    /// Lists the orphaned ledgers.
+    /// Lists the orphaned ledgers that the caller has the right to.
     pub(super) async fn left_ledgers(
         &self,
+        caller: &Caller,
         query: &[(String, String)],
     ) -> Result<Response<ResponseBody>> {
         for (key, value) in query {
@@ -111,11 +116,14 @@ impl Handler {
                 _ => return Err(unknown_parameter(key, "state")),
             }
         }
+        let is_granted = |ledger: &&LedgerInfo| {
+            self.has_right(caller, RightKind::Ledger, ledger.id.name.as_str())
+        };
         match self.ask_ledgers(LedgerCommand::List).await? {
             LedgerAnswer::Found { ledgers, silent } => json(
                 StatusCode::OK,
                 &LeftLedgers {
-                    ledgers: ledgers.iter().map(left).collect(),
+                    ledgers: ledgers.iter().filter(is_granted).map(left).collect(),
                     silent: silent.iter().map(ToString::to_string).collect(),
                 },
             ),

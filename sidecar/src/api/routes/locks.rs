@@ -22,6 +22,7 @@ use crate::api::body::lock::LockBody;
 use crate::api::listener::Caller;
 use crate::api::problem::{Kind, Problem};
 use crate::api::request::query::name;
+use crate::api::state::secrets::LeaseKind;
 use crate::shapes;
 
 /// The highest `answer_timeout`.
@@ -36,7 +37,7 @@ impl Handler {
         query: &[(String, String)],
         head: &Parts,
     ) -> Result<Response<ResponseBody>> {
-        let mut resume = ResumeParameters::new("lock", "`held`");
+        let mut resume = ResumeParameters::new(LeaseKind::Lock, "`held`");
         let mut lock = NewLock {
             name: name("lock name", of)?,
             app: None,
@@ -75,7 +76,7 @@ impl Handler {
             Kind::LockHeld
         };
         let is_ineligible = options.ineligible.is_some();
-        let request = self.lease_request(head, &resume)?;
+        let (request, _) = self.lease_request(head, &resume)?;
         let start = async |resumption| {
             let locking = self.handle.request_lock((lock, options), resumption);
             Ok(locking.await?)

@@ -16,6 +16,7 @@ mod monitoring;
 mod ownership;
 pub(super) mod problems;
 mod request_body;
+mod rights;
 mod rtt;
 mod runs;
 mod services;
@@ -37,7 +38,7 @@ use muster_swim::AskError;
 
 use self::handler::{RequestBody, Result, json, whole};
 use self::services::Form;
-use self::table::{Endpoint, Route, find};
+use self::table::{Endpoint, Route};
 use super::body::ResponseBody;
 use super::listener::slots::Usage;
 use super::listener::{Caller, ListenerName, Traffic};
@@ -46,6 +47,7 @@ use super::request::client_clock::ClientClock;
 use super::request::query::parameters;
 use crate::access::Class;
 use crate::agent::{Command, CommandError, Outcome, RunOf};
+use crate::history::Operation;
 
 pub(super) use self::handler::Handler;
 #[cfg(test)]
@@ -72,7 +74,7 @@ impl Handler {
         let method = request.method();
         let Ok(Route {
             endpoint, class, ..
-        }) = find(request.uri().path(), method)
+        }) = self.route(request.uri().path(), method)
         else {
             return Usage::Read;
         };
@@ -136,7 +138,7 @@ impl Handler {
         request: Request<B>,
     ) -> Result<Response<ResponseBody>> {
         let (head, body) = request.into_parts();
-        let route = find(head.uri.path(), &head.method);
+        let route = self.route(head.uri.path(), &head.method);
         // Only a client with read access learns which paths exist.
         let needed = route.as_ref().map_or(Class::Read, |route| route.class);
         caller.admit(&head, needed, &self.rules, &self.hosts)?;
@@ -157,6 +159,10 @@ impl Handler {
             .map_err(|error| Problem::invalid(format!("invalid query: {error}")))?;
         caller.require(class, &self.rules, &head.method)?;
         if class == Class::App {
+            if let Some((kind, position)) = endpoint.right() {
+                self.require_right(caller, kind, [&argument, &second][position])
+                    .await?;
+            }
             self.require_owner(
                 caller,
                 (endpoint, &head.method),
@@ -234,7 +240,7 @@ impl Handler {
         match endpoint {
             Endpoint::Status => self.status_for(StatusCode::OK, Some(caller.class(&self.rules))),
             Endpoint::Members => self.members(&query).await,
-            Endpoint::Member if deletes => self.remove(argument, &query).await,
+            Endpoint::Member if deletes => self.remove(caller, argument, &query).await,
             Endpoint::Member => self.member(&argument, &query).await,
             Endpoint::Evidence => self.evidence(&argument),
             Endpoint::Ring => self.ring(&query),
@@ -251,15 +257,18 @@ impl Handler {
                 self.change_tag(Command::SetTag { key, value }).await
             }
             Endpoint::Apps => self.apps(&query),
-            Endpoint::App if deletes => self.end_app(argument, &head.headers, body).await,
-            Endpoint::App => self.attach(argument, &head.headers, body).await,
+            Endpoint::App if deletes => self.end_app(caller, argument, &head.headers, body).await,
+            Endpoint::App => self.attach(caller, argument, &head.headers, body).await,
             Endpoint::AppCheck => {
-                self.report_check(&argument, &query, &head.headers, body)
+                self.report_check(caller, &argument, &query, &head.headers, body)
                     .await
             }
             Endpoint::AppQuorum => self.check_quorum(&argument, &head.headers).await,
-            Endpoint::AppHealth => self.report_app(argument, &head.headers, body).await,
-            Endpoint::DrainApp => self.drain_app(argument, !deletes).await,
+            Endpoint::AppHealth => self.report_app(caller, argument, &head.headers, body).await,
+            Endpoint::DrainApp => {
+                self.confirm_own_attachment(caller, &argument)?;
+                self.drain_app(argument, !deletes).await
+            }
             Endpoint::Drain => self.drain_member(!deletes, &query).await,
             Endpoint::Services => self.services(Form::All, &query).await,
             Endpoint::Service => self.services(Form::One(argument), &query).await,
@@ -269,9 +278,9 @@ impl Handler {
                 self.call((&argument, &second), &query, clock, body).await
             }
             Endpoint::Inbox => self.inbox(&argument, &query, &head).await,
-            Endpoint::Begin => self.begin_call(&argument).await,
-            Endpoint::Answered => self.answer_call(&argument, &query, body).await,
-            Endpoint::Ledgers => self.left_ledgers(&query).await,
+            Endpoint::Begin => self.begin_call(caller, &argument).await,
+            Endpoint::Answered => self.answer_call(caller, &argument, &query, body).await,
+            Endpoint::Ledgers => self.left_ledgers(caller, &query).await,
             Endpoint::WriteLedger => {
                 self.write_ledger(caller, &argument, &query, &head.headers, body)
                     .await
@@ -340,6 +349,8 @@ impl Handler {
                     Some(wait) => self.handle.recover_after(survivors, wait).await?,
                     None => _ = self.command(Command::Recover { survivors }).await?,
                 }
+                self.record_operation(caller, Operation::ClusterRecovered, None)
+                    .await;
                 self.status(StatusCode::ACCEPTED)
             }
             Endpoint::Downgrade if deletes => self.cancel_downgrade().await,
@@ -353,7 +364,7 @@ impl Handler {
             Endpoint::Keys => self.keys().await,
             Endpoint::Key if deletes => self.remove_key(&argument, &query).await,
             Endpoint::Key => self.spread_key(&argument).await,
-            Endpoint::PrimaryKey => self.use_key(&argument).await,
+            Endpoint::PrimaryKey => self.use_key(caller, &argument).await,
             Endpoint::Description => Ok(whole(
                 StatusCode::OK,
                 "application/json",
@@ -363,6 +374,12 @@ impl Handler {
             Endpoint::Healthz => self.healthz(),
             Endpoint::Readyz => self.readyz(),
         }
+    }
+
+    /// Records in the history who has done this. `member` is the one that it was done to.
+    async fn record_operation(&self, caller: &Caller, operation: Operation, member: Option<&str>) {
+        let user = self.user_of(caller).await;
+        self.handle.record_operation(operation, member, user);
     }
 
     async fn command(&self, command: Command) -> Result<Outcome> {

@@ -1,11 +1,12 @@
 //! Keeps a client of the class `App` from changing what another user holds.
 //!
-//! The name of an app and the token of a lock are public, so they prove nothing. A shard worker's
-//! session is a secret, and needs no check here.
+//! The name of an app and the token of a lock are public, and the ID of a call is easy to guess, so
+//! they prove nothing. A shard worker's session is a secret, and needs no check here.
 
 use hyper::Method;
 use muster_swim::{
-    Attachment, LedgerAnswer, LedgerId, LedgerPick, LockError, LockLedgerError, NewLedger, Token,
+    AppError, Attachment, LedgerAnswer, LedgerId, LedgerPick, LockError, LockLedgerError,
+    NewLedger, OfferError, OfferId, Token,
 };
 
 use super::handler::{Handler, Result};
@@ -32,8 +33,7 @@ impl Handler {
         (first, second): (&str, &str),
         query: &[(String, String)],
     ) -> Result<()> {
-        let is_limited = |peer: &&Peer| !self.rules.grants(peer, Class::Admin);
-        let Some(peer) = caller.peer().filter(is_limited) else {
+        let Some(peer) = self.limited_peer(caller) else {
             return Ok(());
         };
         match (endpoint, method) {
@@ -69,15 +69,56 @@ impl Handler {
         }
     }
 
+    /// The caller, unless it is an administrator.
+    pub(super) fn limited_peer<'a>(&self, caller: &'a Caller) -> Option<&'a Peer> {
+        caller
+            .peer()
+            .filter(|peer| !self.rules.grants(peer, Class::Admin))
+    }
+
     /// An app that is not attached belongs to nobody. One from a configuration file has no session.
     fn require_own_app(&self, peer: &Peer, app: &str) -> Result<()> {
-        match self.is_attached(app)
-            && !self
-                .sessions
-                .is_held_by(&Holding::App(app.to_owned()), peer.uid)
+        let attachment = self.handle.read(|node| {
+            let attached = node.apps().get(app).filter(|app| app.is_up());
+            attached.map(|app| app.attachment)
+        });
+        let holding = attachment.map(|attachment| Holding::App(app.to_owned(), attachment));
+        match holding.is_none_or(|holding| self.sessions.is_held_by(&holding, peer.uid)) {
+            true => Ok(()),
+            false => Err(Problem::not_own(&format!("the app {app:?}"), peer)),
+        }
+    }
+
+    /// Repeats the check after a request has waited. A client could otherwise send its headers
+    /// while the name is free, and its body after another user has attached an app of that name.
+    pub(super) fn confirm_own_app(&self, caller: &Caller, app: &str) -> Result<()> {
+        self.limited_peer(caller)
+            .map_or(Ok(()), |peer| self.require_own_app(peer, app))
+    }
+
+    /// The same before a command is queued, behind which another user's attachment may be waiting.
+    pub(super) fn confirm_own_attachment(&self, caller: &Caller, app: &str) -> Result<()> {
+        if self.limited_peer(caller).is_some() && !self.is_attached(app) {
+            return Err(CommandError::from(AppError::NotAttached(app.to_owned())).into());
+        }
+        self.confirm_own_app(caller, app)
+    }
+
+    /// A call belongs to the user whose consumer it was offered to.
+    pub(super) fn require_own_call(&self, caller: &Caller, offer: OfferId) -> Result<()> {
+        let Some(peer) = self.limited_peer(caller) else {
+            return Ok(());
+        };
+        match self
+            .handle
+            .read(|node| node.call_consumer(offer))
+            .map(Holding::Consumer)
         {
-            true => Err(Problem::not_own(&format!("the app {app:?}"), peer)),
-            false => Ok(()),
+            Some(consumer) if self.sessions.is_held_by(&consumer, peer.uid) => Ok(()),
+            Some(consumer) if self.sessions.is_held(&consumer) => {
+                Err(Problem::not_own(&format!("the call {}", offer.0), peer))
+            }
+            Some(_) | None => Err(CommandError::Offer(OfferError::Gone).into()),
         }
     }
 

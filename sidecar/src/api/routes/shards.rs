@@ -1,5 +1,6 @@
 //! Routes for shard groups and their workers.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use hyper::http::request::Parts;
@@ -18,6 +19,7 @@ use crate::api::body::lease::LeaseStream;
 use crate::api::body::shard_worker::WorkerBody;
 use crate::api::problem::Problem;
 use crate::api::request::query::{name, number};
+use crate::api::state::secrets::LeaseKind;
 use crate::shapes;
 
 /// The size limit for a list of shards: all shards of the largest group, as indented JSON.
@@ -34,7 +36,7 @@ impl Handler {
         body: B,
     ) -> Result<Response<ResponseBody>> {
         let (new, resume) = worker_parameters(group, query)?;
-        let request = self.lease_request(head, &resume)?;
+        let (request, signed_shards) = self.lease_request(head, &resume)?;
         let start = async |resumption| {
             let owned = match &resumption {
                 Some(Resumption::Now { .. }) => self.shard_tokens(&head.headers, body).await?,
@@ -44,6 +46,12 @@ impl Handler {
                     Vec::new()
                 }
             };
+            // A new coordinator gives a shard to the first claim, and the real owner would lose it.
+            let is_foreign =
+                |signed: &BTreeSet<u32>| owned.iter().any(|(shard, _)| !signed.contains(shard));
+            if signed_shards.as_ref().is_some_and(is_foreign) {
+                return Err(ShardError::CannotResume.into());
+            }
             Ok(self.handle.join_group(new, resumption, owned).await?)
         };
         let stream = LeaseStream::open(request, start).await?;
@@ -166,7 +174,7 @@ fn worker_parameters<'a>(
     query: &'a [(String, String)],
 ) -> Result<(NewWorker, ResumeParameters<'a>)> {
     let mut new = NewWorker::new(group_name(group)?, 0);
-    let mut resume = ResumeParameters::new("worker", "`acquired` or `renewed`");
+    let mut resume = ResumeParameters::new(LeaseKind::Worker, "`acquired` or `renewed`");
     let mut count = None;
     for (key, value) in query {
         match key.as_str() {

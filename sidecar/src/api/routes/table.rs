@@ -1,9 +1,10 @@
-//! The table of routes, with the class of access that each requires.
+//! The table of routes, with the class of access and the right that each requires.
 
 use hyper::Method;
 
 use super::handler::Result;
 use crate::access::Class::{self, Admin, App, Read};
+use crate::access::RightKind;
 use crate::api::problem::{Kind, Problem};
 use crate::api::request::query::decode;
 
@@ -70,6 +71,78 @@ pub(crate) enum Endpoint {
     Metrics,
     Healthz,
     Readyz,
+}
+
+impl Endpoint {
+    /// The kind of right that a client of the class `App` needs for a request of that class, and
+    /// the position of the name among the path parameters.
+    pub(crate) fn right(self) -> Option<(RightKind, usize)> {
+        match self {
+            Endpoint::Lock
+            | Endpoint::LockValue
+            | Endpoint::LockLedger
+            | Endpoint::LockFailure
+            | Endpoint::LostLock
+            | Endpoint::Failover
+            | Endpoint::Run
+            | Endpoint::MissedRun => Some((RightKind::Lock, 0)),
+            Endpoint::ShardGroup
+            | Endpoint::ReleaseShards
+            | Endpoint::FailShards
+            | Endpoint::LeaveGroup
+            | Endpoint::LostShards
+            | Endpoint::MissedWorker => Some((RightKind::Shard, 0)),
+            // An attachment also needs the right to the service in its body.
+            Endpoint::App | Endpoint::AppHealth | Endpoint::AppCheck | Endpoint::DrainApp => {
+                Some((RightKind::Service, 0))
+            }
+            Endpoint::WriteLedger => Some((RightKind::Ledger, 0)),
+            Endpoint::Ledger => Some((RightKind::Ledger, 1)),
+            Endpoint::Call => Some((RightKind::Call, 1)),
+            Endpoint::Inbox => Some((RightKind::Answer, 0)),
+            Endpoint::Tag => Some((RightKind::Tag, 0)),
+            // The list leaves out the ledgers without a right.
+            Endpoint::Ledgers => None,
+            // These are open only to the user whose inbox has received the call.
+            Endpoint::Begin | Endpoint::Answered => None,
+            // These have no request of the class `App`.
+            Endpoint::Status
+            | Endpoint::Members
+            | Endpoint::Member
+            | Endpoint::Evidence
+            | Endpoint::Ring
+            | Endpoint::Rtt
+            | Endpoint::History
+            | Endpoint::Problems
+            | Endpoint::Dismiss
+            | Endpoint::Coordinator
+            | Endpoint::Events
+            | Endpoint::Tags
+            | Endpoint::Apps
+            | Endpoint::AppQuorum
+            | Endpoint::Drain
+            | Endpoint::Services
+            | Endpoint::Service
+            | Endpoint::PrometheusTargets
+            | Endpoint::Locks
+            | Endpoint::LockWaiters
+            | Endpoint::MoveLock
+            | Endpoint::PauseLock
+            | Endpoint::ShardGroups
+            | Endpoint::Join
+            | Endpoint::Leave
+            | Endpoint::Recover
+            | Endpoint::Downgrade
+            | Endpoint::Reload
+            | Endpoint::Keys
+            | Endpoint::Key
+            | Endpoint::PrimaryKey
+            | Endpoint::Description
+            | Endpoint::Metrics
+            | Endpoint::Healthz
+            | Endpoint::Readyz => None,
+        }
+    }
 }
 
 /// The methods of a path, with the class that each requires. `GET` includes `HEAD`.

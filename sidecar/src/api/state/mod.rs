@@ -5,6 +5,7 @@ pub(super) mod ledger_owners;
 pub(super) mod member_table;
 pub(super) mod readiness;
 pub(super) mod receipts;
+pub(super) mod secrets;
 pub(super) mod sessions;
 
 use std::cell::Cell;
@@ -15,10 +16,12 @@ use hyper::body::Bytes;
 use self::ledger_owners::LedgerOwners;
 use self::member_table::MemberTable;
 use self::receipts::Receipts;
+use self::secrets::Secrets;
 use self::sessions::Sessions;
 use super::listener::ListenerTraffic;
 use super::shared_answers::SharedAnswers;
 use crate::access::Rules;
+use crate::agent::resume_key::ResumeKey;
 use crate::agent::{Handle, UserNames};
 
 /// Set when the server stops. Streams then end once they have sent everything.
@@ -29,6 +32,7 @@ pub(crate) struct Shared {
     pub(crate) handle: Handle,
     pub(crate) rules: Rc<Rules>,
     pub(crate) sessions: Rc<Sessions>,
+    pub(crate) secrets: Rc<Secrets>,
     pub(crate) ledger_owners: LedgerOwners,
     pub(crate) receipts: Rc<Receipts>,
     pub(crate) user_names: UserNames,
@@ -41,12 +45,19 @@ pub(crate) struct Shared {
 }
 
 impl Shared {
+    /// Lets the clients of an earlier process resume.
+    pub(crate) fn with_key(self, key: ResumeKey) -> Shared {
+        let secrets = Rc::new(Secrets::new(key));
+        Shared { secrets, ..self }
+    }
+
     pub(crate) fn new(handle: Handle, rules: impl Into<Rules>) -> Shared {
         Shared {
             started: handle.clock().now(),
             handle,
             rules: Rc::new(rules.into()),
             sessions: Rc::default(),
+            secrets: Rc::new(Secrets::new(ResumeKey::generate())),
             ledger_owners: LedgerOwners::default(),
             receipts: Rc::default(),
             user_names: UserNames::default(),

@@ -4,13 +4,15 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use muster_swim::Token;
+use muster_swim::{Attachment, ConsumerId, Token};
 
 /// What a session holds, as far as other requests can name it without knowing a secret.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Holding {
-    App(String),
+    /// A response can outlast its attachment, and another user may have the name by then.
+    App(String, Attachment),
     Lock(Token),
+    Consumer(ConsumerId),
 }
 
 #[derive(Debug, Default)]

@@ -395,10 +395,8 @@ fn a_worker_that_is_still_connected_cannot_resume() {
         let (secret, until) = (line.secret.expect("a secret"), line.until.expect("a lease"));
         let path = format!("/v1/shards/{target}&resume={secret}&until={until}");
         let body = json!({"shards": line.shards}).to_string();
-        for (body, id) in [(&*body, "stale-token"), ("", "invalid-request")] {
-            let reply = ask(&world.path, "POST", &path, "", body.as_bytes()).await;
-            assert_eq!(reply.problem().0, id);
-        }
+        let reply = ask(&world.path, "POST", &path, "", body.as_bytes()).await;
+        assert_eq!(reply.problem().0, "stale-token");
         assert_owns(&world, "orders", "a", &line.shards).await;
     });
 }

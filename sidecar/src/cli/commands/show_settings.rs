@@ -52,6 +52,7 @@ pub(crate) fn run(socket: Option<&Path>, args: SettingsArgs) -> Result<(), Failu
     let settings = Settings::load(args.flags)?;
     let (effective, warnings) = (settings.effective(), settings.doubts());
     let services = settings.effective_services();
+    let rights = settings.rights.by_subject();
     let agreed = timing_of_cluster(settings.socket.as_deref().or(socket)).unwrap_or_default();
     let in_effect = |entry: &Effective| {
         let value = human(Duration::from_millis(*agreed.get(entry.setting.name)?));
@@ -66,6 +67,9 @@ pub(crate) fn run(socket: Option<&Path>, args: SettingsArgs) -> Result<(), Failu
                 None => toml_line(entry),
             };
             let mut lines: Vec<String> = warnings.chain(effective.iter().map(line)).collect();
+            lines.extend(rights.iter().map(|(subject, rights)| {
+                printable(&format!("# rights of {subject}: {}", rights.join(" "))).to_string()
+            }));
             for (table, source) in &services {
                 lines.push(format!(
                     "\n{:<SOURCE_COLUMN$} # {}",
@@ -93,7 +97,9 @@ pub(crate) fn run(socket: Option<&Path>, args: SettingsArgs) -> Result<(), Failu
                 .iter()
                 .map(|(table, source)| json!({"value": table, "source": source}));
             let services: Vec<_> = services.collect();
-            print_json(&json!({"settings": entries, "services": services, "warnings": warnings}))
+            print_json(&json!({
+                "settings": entries, "services": services, "rights": rights, "warnings": warnings,
+            }))
         }
     }
 }

@@ -216,6 +216,7 @@ impl<'a> Index<'a> {
                 .or_else(|| quorum(PAUSE).filter(|_| !draft.from.is_empty())),
             Type::Absence(_)
             | Type::Action(_)
+            | Type::Operation(_)
             | Type::Joined
             | Type::Tags
             | Type::AgentStarted

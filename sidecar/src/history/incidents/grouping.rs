@@ -252,6 +252,9 @@ impl<'a> Grouping<'a> {
             Kind::ShardOwned => self.acquire(key(Type::ShardOwned), record, Some(PAUSE)),
             Kind::Condition(condition) => self.add_condition(Type::Condition(condition), record),
             Kind::Action(action) => drop(self.place(key(Type::Action(action)), record, None)),
+            Kind::Operation(operation) => {
+                self.place(key(Type::Operation(operation)), record, None);
+            }
             // `episodes`, `spells`, `runs` and `isolation` find the incidents of these.
             Kind::MemberSuspect
             | Kind::MemberDegraded

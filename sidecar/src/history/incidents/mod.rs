@@ -126,7 +126,10 @@ impl<'a> Draft<'a> {
 
     fn area(&self) -> Area {
         match self.what {
-            Type::Absence(Absence::Left) | Type::Joined | Type::AgentStarted => Area::Members,
+            Type::Absence(Absence::Left)
+            | Type::Joined
+            | Type::AgentStarted
+            | Type::Operation(_) => Area::Members,
             Type::Coordinator => Area::Coordinator,
             Type::RunMissed if self.first().group.is_some() => Area::Shards,
             Type::CrashLoop if self.first().lock.is_some() => Area::Locks,

@@ -9,7 +9,9 @@ use super::episodes::Episode;
 use super::spells::{Outcome, Spell};
 use super::types::{Absence, Type};
 use super::{Draft, Timed};
-use crate::history::{Action, Cause, Condition, Health, Kind, Run, Sentence, Silence, duration};
+use crate::history::{
+    Action, Cause, Condition, Health, Kind, Operation, Run, Sentence, Silence, duration,
+};
 
 impl Sentence {
     /// `a and b in zone z`.
@@ -46,7 +48,7 @@ impl Sentence {
             Some(user) => self.text(format!(" by {user} on ")),
             None => self.text(" at the request of "),
         };
-        self.name("member", Some(&record.member))
+        self.name("member", Some(record.by.as_ref().unwrap_or(&record.member)))
     }
 
     fn run(&mut self, record: &Timed) -> &mut Sentence {
@@ -359,6 +361,15 @@ fn describe_into(line: &mut Sentence, draft: &Draft<'_>) {
         Type::Run | Type::RunInterrupted | Type::RunMissed => line.run(first),
         Type::Action(Action::Paused) => (line.lock(first).text(" was paused for "))
             .text(duration(first.pause_ms.unwrap_or_default()))
+            .requester(first),
+        Type::Operation(Operation::KeyRotated) => {
+            line.text("the cluster key was rotated").requester(first)
+        }
+        Type::Operation(Operation::MemberRemoved) => {
+            line.members(&members).text(" was removed").requester(first)
+        }
+        Type::Operation(Operation::ClusterRecovered) => line
+            .text("a recovery of the cluster was forced")
             .requester(first),
         Type::Action(Action::Resumed) => line.lock(first).text(" was resumed").requester(first),
         Type::Action(Action::Moved) => (line.lock(first).text(" was moved to "))

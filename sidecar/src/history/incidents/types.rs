@@ -1,7 +1,7 @@
 //! The types of incidents.
 
 use crate::history::named_enum::closed_enum;
-use crate::history::{Action, Condition};
+use crate::history::{Action, Condition, Operation};
 
 closed_enum! {
     /// The type of an incident.
@@ -28,7 +28,7 @@ closed_enum! {
         RunInterrupted = "run-interrupted",
         RunMissed = "run-missed",
     }
-    includes Absence, Condition, Action
+    includes Absence, Condition, Action, Operation
 }
 
 closed_enum! {

@@ -230,7 +230,11 @@ fn the_examples_of_the_packaged_file_are_settings() {
     let lines = text.lines().filter(|line| is_example(line));
     // The group in the example may not exist on this machine.
     let examples: Vec<String> = lines
-        .map(|line| line[1..].replace("[\"muster\"]", "[\"root\"]"))
+        .map(|line| {
+            line[1..]
+                .replace("[\"muster\"]", "[\"root\"]")
+                .replace("@muster", "@root")
+        })
         .collect();
     assert!(examples.len() > 5, "{text}");
     assert_eq!(load_file(&examples.join("\n")).map(drop), Ok(()));

@@ -58,6 +58,11 @@
 {{- end }}
 # This group may use locks, shards, apps, services, calls and ledgers, but not administer the agent or the cluster.
 - { name: MUSTER_APP_GROUPS, value: "{{ . }}" }
+{{- if not (or $perNode (include "muster.hasRights" $)) }}
+# The agent serves only this pod, so its apps may use every name, and set every tag but `zone`.
+- name: MUSTER_APP_RIGHTS
+  value: "@{{ . }} lock:* shard:* service:* ledger:* call:* answer:* tag:*,consul-http service:*"
+{{- end }}
 {{- end }}
 {{- with .Values.outageTolerance }}
 {{- include "muster.checkTolerance" . }}
@@ -79,6 +84,12 @@
 {{- end }}
 - { name: MUSTER_{{ upper $name }}, value: {{ include "muster.setting" $value | quote }} }
 {{- end }}
+{{- end -}}
+
+{{- /* Whether the operator has set app_rights. */ -}}
+{{- define "muster.hasRights" -}}
+{{- if hasKey (.Values.settings | default dict) "app_rights" }}true{{ end -}}
+{{- range .Values.extraEnv }}{{ if eq (toString .name) "MUSTER_APP_RIGHTS" }}true{{ end }}{{ end -}}
 {{- end -}}
 
 {{- define "muster.agent" -}}

@@ -24,7 +24,7 @@ use self::lock_entries::LockEntries;
 pub(crate) use self::lock_entries::RunOf;
 use crate::agent::handle::Handle;
 use crate::agent::recorder::own_report;
-use crate::history::{self, Kind, Millis, Query, format_time};
+use crate::history::{self, Kind, Millis, Operation, Query, format_time};
 use crate::settings::Settings;
 use crate::shapes::{self, Case, Evidence, MemberReport};
 
@@ -57,6 +57,22 @@ impl Handle {
                 (Some(me.instance.0), self.describe_as_known(&me).member.zone);
             self.recorder().add(&record);
         }
+    }
+
+    /// Records what a user of this host has done, to `member` or else to the whole cluster.
+    pub(crate) fn record_operation(
+        &self,
+        operation: Operation,
+        member: Option<&str>,
+        user: Option<String>,
+    ) {
+        let me = self.read(|node| node.identity().name);
+        let mut record = own_report(Kind::Operation(operation), &me);
+        record.user = user;
+        if let Some(member) = member {
+            (record.member, record.by) = (member.to_owned(), Some(me.to_string()));
+        }
+        self.recorder().add(&record);
     }
 
     pub(crate) async fn stop_history(&self) {

@@ -39,6 +39,8 @@ impl Lease for Scripted {
     type Secret = ();
     type Update = Effect;
 
+    const KIND: LeaseKind = LeaseKind::Lock;
+
     fn updates(&self) -> Receiver<Effect> {
         self.0.clone()
     }
@@ -60,6 +62,7 @@ fn ends_after(resumed_until: Option<Time>, effects: &[Effect]) -> bool {
         keep_alive_interval: HOUR,
         stopping: Stopping::default(),
         receipts: Rc::default(),
+        secrets: Rc::new(Secrets::new(crate::agent::resume_key::ResumeKey::generate())),
     };
     let resumption = resumed_until.map(|until| Resumption::Now { secret: (), until });
     let request = LeaseRequest::new(client, resumption);

@@ -33,8 +33,14 @@ const LOCK_WAIT: Duration = Duration::from_secs(2);
 pub struct Listener {
     // Dropped first: while the socket still listens, no other agent treats the file as stale and
     // replaces it.
-    _file: SocketFile,
+    file: SocketFile,
     pub(crate) inner: Async<ProcessLocal<UnixListener>>,
+}
+
+impl Listener {
+    pub(crate) fn path(&self) -> &Path {
+        &self.file.path
+    }
 }
 
 /// The socket could not be created. Nothing was changed, unless the variant says otherwise.
@@ -143,7 +149,7 @@ pub fn bind(path: &Path, access: &Access) -> Result<Listener, SocketError> {
     net::listen(&socket, BACKLOG).map_err(|error| system("listen")(error.into()))?;
     let inner = Async::new(socket).map_err(system("register it for polling"))?;
     file.rename(path).map_err(system("move it into place"))?;
-    Ok(Listener { _file: file, inner })
+    Ok(Listener { file, inner })
 }
 
 /// Where the socket is prepared. The name is fixed, so that the next start removes what a crash

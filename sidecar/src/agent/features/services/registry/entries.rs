@@ -8,6 +8,7 @@ use muster_swim::{AppHealth, Node};
 use super::super::{Services, Serving, Start};
 use super::file::Contents;
 use super::write::{Write, WriteError};
+use crate::access::{Requester, RightKind, Rights};
 use crate::agent::handle::Handle;
 use crate::service::{Check, ServiceSpec};
 
@@ -127,6 +128,34 @@ impl Entries {
             self.remove(handle, app).await;
         }
         !over.is_empty()
+    }
+
+    /// A name that this write uses, and that is not granted to Consul's API. `*` stands for all.
+    pub(super) fn missing_right(&self, write: &Write, rights: &Rights) -> Option<String> {
+        let (requester, kind) = (Requester::ConsulHttp, RightKind::Service);
+        let mut specs = self.by_app.values().map(|entry| &entry.spec);
+        let (new, existing) = match write {
+            Write::Register { spec, .. } => {
+                (Some(&**spec), specs.find(|known| known.app == spec.app))
+            }
+            Write::Deregister { app }
+            | Write::RegisterCheck { app, .. }
+            | Write::Maintenance { app: Some(app), .. } => {
+                (None, specs.find(|known| known.app == *app))
+            }
+            Write::DeregisterCheck { id } | Write::Heartbeat { id, .. } => {
+                (None, specs.find(|known| known.check(id).is_some()))
+            }
+            // It unlists the endpoints of all services on this member.
+            Write::Maintenance { app: None, .. } => {
+                return (!rights.allows_all(requester, kind)).then(|| "*".to_owned());
+            }
+        };
+        let specs = new.into_iter().chain(existing);
+        let mut names = specs.flat_map(|spec| [&spec.service.name, &spec.app]);
+        names
+            .find(|name| !rights.allows(requester, kind, name))
+            .cloned()
     }
 
     pub(super) async fn apply(&mut self, handle: &Handle, write: Write) -> Result<(), WriteError> {

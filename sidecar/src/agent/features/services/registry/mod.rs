@@ -18,6 +18,7 @@ use self::entries::Entries;
 use self::file::{Contents, File};
 pub(crate) use self::write::{Write, WriteError};
 use super::{Detached, ServiceFailure, Services};
+use crate::access::CONSUL_HTTP;
 use crate::agent::handle::Handle;
 use crate::agent::state_file::Location;
 
@@ -95,6 +96,20 @@ impl Registry {
         Ok(())
     }
 
+    /// For a client of Consul's API.
+    async fn write_if_granted(&self, handle: &Handle, write: Write) -> Result<(), WriteError> {
+        let missing = {
+            let entries = self.entries.lock().await;
+            handle.read_rights(|rights| entries.missing_right(&write, rights))
+        };
+        if let Some(name) = missing {
+            let right = format!("service:{name}");
+            tracing::warn!(right, user = CONSUL_HTTP, "right-refused");
+            return Err(WriteError::NoRight(right));
+        }
+        self.write(handle, write).await
+    }
+
     async fn write(&self, handle: &Handle, write: Write) -> Result<(), WriteError> {
         if let Write::Register { spec, .. } = &write {
             handle.admit(&spec.checks, None).await?;
@@ -134,7 +149,7 @@ impl Handle {
                 );
                 let work = async move {
                     let result = match turn.is_some() || matches!(write, Write::Heartbeat { .. }) {
-                        true => registry.write(&own, write).await,
+                        true => registry.write_if_granted(&own, write).await,
                         false => Err(WriteError::Busy),
                     };
                     let _ = answer.try_send(result);

@@ -52,6 +52,11 @@ pub(crate) enum WriteError {
          change it; use the agent's socket, or register with another ID"
     )]
     NotOwned(String),
+    #[error(
+        "Consul's API lacks the right {0}; to grant it, add \"consul-http {0}\" to the setting \
+         app_rights, and run `muster reload`"
+    )]
+    NoRight(String),
     #[error("too many changes are waiting for the disk; retry, and run `muster doctor`")]
     Busy,
     #[error(
