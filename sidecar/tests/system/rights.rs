@@ -32,7 +32,10 @@ fn start(dir: &TestDir, rights: &[&str], flags: &[&str]) -> Agent {
 }
 
 fn write_rights(dir: &TestDir, rights: &[&str]) {
-    let text = format!("app_users = [{DB}, {WEB}]\napp_rights = {rights:?}\n");
+    let mut text = format!("app_users = [{DB}, {WEB}]\n");
+    if !rights.is_empty() {
+        text += &format!("app_rights = {rights:?}\n");
+    }
     fs::write(dir.join("muster.toml"), text).expect("the directory is writable");
 }
 

@@ -2,7 +2,7 @@
 //! `agreement/tests/voter_model.rs` checks its rules in every order of events.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::history::{View, Voter};
 use crate::members::Name;
@@ -249,7 +249,15 @@ fn fill_slots<'a>(
     {
         chosen.push(spares.remove(best));
     }
-    spares.retain(|spare| !spare.is_degraded);
+    // A degraded member is needed only if the voters would otherwise lack a third zone.
+    let zones: BTreeSet<_> = able
+        .iter()
+        .filter_map(|member| member.zone.as_ref())
+        .collect();
+    let has_other_zone = |spare: &Candidate| {
+        zones.len() >= 3 && spare.zone.is_some() && in_zone(&chosen, spare) == 0
+    };
+    spares.retain(|spare| !spare.is_degraded || has_other_zone(spare));
     balance_zones(&mut chosen, spares);
     chosen
 }

@@ -73,12 +73,21 @@ impl Farewell {
             || cx.now.since(self.since) >= PATIENCE.0 && self.voters.iter().any(has_restarted)
     }
 
-    /// Only the coordinator knew whether leases on other members depend on this restart.
-    fn has_coordinator_restarted(&self, cx: &Context<'_>) -> bool {
+    /// Whether the coordinator has stopped too, and the voters have begun to come back. Only it
+    /// knew whether leases on other members depend on this restart. Its next instance may never
+    /// contact this one, which has been removed.
+    fn has_missed_restart(&self, cx: &Context<'_>) -> bool {
+        let has_restarted = |(name, before): &(Name, _)| instance_of(name, cx) > *before;
+        let has_stopped = |voter: &(Name, _)| {
+            let member = cx.members.get(voter.0.as_str());
+            has_restarted(voter)
+                || member.is_some_and(|member| member.statement.status == Status::Left)
+        };
         let mut voters = self.voters.iter();
         let coordinator = voters.find(|(name, _)| Some(name) == self.coordinator.as_ref());
         cx.now.since(self.since) >= PATIENCE.0
-            && coordinator.is_some_and(|(name, before)| instance_of(name, cx) > *before)
+            && coordinator.is_some_and(has_stopped)
+            && self.voters.iter().any(has_restarted)
     }
 }
 
@@ -277,7 +286,7 @@ impl Participation {
                 .voter()
                 .leaves_as_voter(counts, cx.agreed, &cx.around());
         let is_overtaken = self.departure.is_urgent && farewell.is_overtaken(cx)
-            || self.departure.retires_until.is_none() && farewell.has_coordinator_restarted(cx);
+            || self.departure.retires_until.is_none() && farewell.has_missed_restart(cx);
         if is_done || is_overtaken || cx.now >= farewell.until {
             return self.halt(Lifecycle::Left, Some(Stop::Left), cx);
         }

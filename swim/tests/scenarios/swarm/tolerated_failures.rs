@@ -219,4 +219,6 @@ impl Run {
 #[test]
 fn tolerated_failures_never_cost_the_quorum() {
     seeds(5_000..5_400).into_iter().for_each(run);
+    // The only server of the third zone has a flapping link.
+    run(1776);
 }

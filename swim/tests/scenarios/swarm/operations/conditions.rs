@@ -253,5 +253,6 @@ fn shared_conditions_do_no_harm() {
         .chain([756, 1380])
         .for_each(|seed| run_in(seed, None));
     // A worker meets only a server that stops. The coordinator is back before two servers exit.
-    [443, 568].into_iter().for_each(run);
+    // Two servers learn only of the other voters' restarts.
+    [443, 568, 1833].into_iter().for_each(run);
 }
