@@ -22,6 +22,9 @@ SYSTEMS = {
     "consul": "Consul",
 }
 
+# Some benchmarks also run the last release. The manual describes only this one.
+LAST_RELEASE = re.compile(r"\blast release\b", re.IGNORECASE)
+
 
 def table(header: Sequence[str], rows: Iterable[Sequence[object]]) -> str:
     """Omits the rows that have only a label."""
@@ -79,22 +82,22 @@ def idle(results: Results) -> str:
     return table(["System", *figures.values()], zip(SYSTEMS.values(), *columns))
 
 
-def verdicts(results: Results, cells: Callable[[Sequence[list[float]]], list[str]]) -> str:
-    tolerated, dead, killed = (column(results, figure) for figure in ("Tolerated", "Dead", "Killed"))
-    gaps = [[median(times) - outage for outage in outages] if times else [] for outages, times in zip(tolerated, dead)]
-    header = ["System", "Tolerated outage", "Dead host declared dead", "Difference", "Killed agent declared dead"]
-    return table(header, zip(SYSTEMS.values(), with_ranges(tolerated), cells(dead), with_ranges(gaps), cells(killed)))
+def beyond_tolerance(results: Results) -> list[list[float]]:
+    """For each of `SYSTEMS`, how long after each tolerated outage a dead host is declared dead."""
+    tolerated, dead = column(results, "Tolerated"), column(results, "Dead")
+    return [[median(times) - outage for outage in outages] if times else [] for outages, times in zip(tolerated, dead)]
 
 
 def outages(results: Results) -> str:
     picture = "![Time until a dead host is declared dead, against the tolerated outage.](pictures/outages.svg)"
-    return f"{picture}\n\n{verdicts(results, with_ranges)}"
+    header = ["System", "Tolerated outage", "Dead host declared dead", "Difference", "Killed agent declared dead"]
+    columns = column(results, "Tolerated"), column(results, "Dead"), beyond_tolerance(results), column(results, "Killed")
+    return f"{picture}\n\n{table(header, zip(SYSTEMS.values(), *map(with_ranges, columns)))}"
 
 
-def effects(results: Results) -> str:
-    figures = {"Unlisted": "Out of DNS", "CoordinatorDead": "Coordinator declared dead"}
-    columns = [with_ranges(column(results, figure)) for figure in figures]
-    return table(["System", *figures.values()], zip(SYSTEMS.values(), *columns))
+def dead_coordinator(results: Results) -> str:
+    times = with_ranges(column(results, "CoordinatorDead"))
+    return table(["System", "Coordinator declared dead"], zip(SYSTEMS.values(), times))
 
 
 def half_broken(results: Results) -> str:
@@ -153,10 +156,12 @@ def failover_table(role: str, results: Results) -> str:
 
 
 def report(output: str) -> str:
-    """The Markdown that a command has printed, without its headings."""
+    """The Markdown that a command has printed, without its headings and the rows of the last release."""
     if "|---" not in output:
         raise LookupError("the results have no table")
-    return re.sub(r"^## .*\n+", "", output, flags=re.MULTILINE)
+    lines = re.sub(r"^## .*\n+", "", output, flags=re.MULTILINE).splitlines()
+    kept = (line for line in lines if not (line.startswith("|") and LAST_RELEASE.search(line)))
+    return "\n".join(kept).replace("| This release |", "| Muster |")
 
 
 def repeated_report(command: str, results: Results) -> str:
@@ -228,14 +233,20 @@ def first_table(command: str, results: Results) -> str:
         f"{times.count(math.inf)} of {len(times)} for {system} ({case})"
         for figure in ("detection", "failover")
         for (case, system), times in trials(results, figure).items()
-        if math.inf in times
+        if math.inf in times and not LAST_RELEASE.search(system)
     ]
     remarks = [f"Runs that timed out, and count as the slowest: {'; '.join(timeouts)}."] if timeouts else []
     return "\n\n".join([note, rows, *remarks])
 
 
-def best_peers(services: Results, failover: Results, slow_links: Results) -> str:
-    """Muster's default settings against the other system with the lowest median."""
+def best_peers(outages: Results, services: Results, half_broken: Results, failover: Results, slow_links: Results) -> str:
+    """Muster's default settings against the other systems with the lowest median."""
+
+    def by_system(columns: Sequence[list[float]]) -> dict[str, float]:
+        return {system: median(samples) for system, samples in zip(SYSTEMS.values(), columns) if samples}
+
+    def shown(seconds: float) -> str:
+        return f"{number(seconds)} s" if math.isfinite(seconds) else "never"
 
     def dns(label: str) -> dict[str, float]:
         text = repeated_report("tests/system/services/run", services)
@@ -246,8 +257,10 @@ def best_peers(services: Results, failover: Results, slow_links: Results) -> str
         return {system: median(times) for (case, system), times in samples.items() if case == wanted}
 
     def row(label: str, times: dict[str, float]) -> list[str]:
-        seconds, peer = min((seconds, system) for system, seconds in times.items() if not system.startswith("Muster"))
-        return [label, f"{number(times['Muster'])} s", f"{number(seconds)} s ({peer})"]
+        peers = {system: seconds for system, seconds in times.items() if not system.startswith("Muster")}
+        best = min(peers.values())
+        cell = f"{shown(best)} ({', '.join(system for system, seconds in peers.items() if seconds == best)})"
+        return [label, shown(times["Muster"]), f"**{cell}**" if best < times["Muster"] else cell]
 
     locks, detected, step = failovers("lock holder", failover), trials(slow_links, "detection"), "One host steps to 1,500 ms"
     for (case, system), started in trials(slow_links, "false deaths").items():
@@ -256,11 +269,15 @@ def best_peers(services: Results, failover: Results, slow_links: Results) -> str
             if (timed := sum(map(math.isfinite, detected.get((case, system), [])))) < len(started):
                 raise ValueError(f"{case}: {system} has a time in only {timed} of {len(started)} runs")
     rows = [
+        row("A killed agent is declared dead", by_system(column(outages, "Killed"))),
+        row("A dead host is declared dead", by_system(column(outages, "Dead"))),
+        row("The same, minus the longest outage that the system tolerates", by_system(beyond_tolerance(outages))),
+        row("A dead host on a slow link (1.5 s round trip) is declared dead", of_case(step, detected)),
         row("A killed process leaves DNS", dns("Killed process leaves DNS")),
         row("A dead host leaves DNS", dns("Endpoint of a switched-off host")),
+        row("A host that loses half of its packets stays unlisted", by_system(column(half_broken, "loss-50 stays unlisted"))),
         row("The lock of a killed process passes on", of_case("process killed", locks)),
         row("The lock of a dead host passes on", of_case("host off", locks)),
-        row("A dead host on a slow link (1.5 s round trip) is detected", of_case(step, detected)),
     ]
     return table(["Time until", "Muster", "Best peer"], rows)
 
@@ -301,10 +318,9 @@ def simulator(results: Results) -> str:
 
 # Each block's function, and the measurements whose results are its arguments, separated by spaces.
 TABLES: dict[str, tuple[Callable[..., str], str]] = {
-    "summary": (lambda results: verdicts(results, lambda columns: medians(columns, " s")), "outages"),
-    "best-peers": (best_peers, "services failover slow-links"),
+    "best-peers": (best_peers, "outages services half-broken failover slow-links"),
     "outages": (outages, "outages"),
-    "effects": (effects, "outages"),
+    "dead-coordinator": (dead_coordinator, "outages"),
     "half-broken": (half_broken, "half-broken"),
     "slow-links": (lambda results: first_table("tests/bench/slow-links", results), "slow-links"),
     "slow-disks": (lambda results: first_table("tests/bench/busy-hosts", results), "slow-disks"),
@@ -348,10 +364,10 @@ def block(name: str, load: Callable[[str], Results]) -> tuple[str, str]:
 
 
 def environment(results: dict[str, Results]) -> str:
-    """Where and when each measurement was made."""
+    """The commit and the machine of each measurement."""
     places: dict[tuple[str, ...], list[str]] = {}
     for name, one in results.items():
         label = f"`{name}`" + (" (failed)" if one.failures() else "")
-        places.setdefault(tuple(map(one.header, ("date", "commit", "machine"))), []).append(label)
-    rows = ([", ".join(names), *place] for place, names in sorted(places.items()))
-    return table(["Measurements", "Date", "Commit", "Machine"], rows)
+        places.setdefault(tuple(map(one.header, ("commit", "machine"))), []).append(label)
+    rows = ([", ".join(names), *place] for place, names in places.items())
+    return table(["Measurements", "Commit", "Machine"], rows)

@@ -14,13 +14,13 @@ def measured(*runs):
 
 class Comparisons(unittest.TestCase):
     def test_a_comparison_needs_one_size_and_three_runs_of_each_system(self):
-        summary, _ = tables.TABLES["summary"]
+        outages, _ = tables.TABLES["outages"]
         ours = [("muster", 20)] * 3
-        self.assertIn("| Serf | 2.00 s | 5.00 s | 3.00 s | 1.00 s |", summary(measured(*ours, *[("serf", 20)] * 3)))
+        self.assertIn("| Serf | 2.00 s | 5.00 s | 3.00 s | 1.00 s |", outages(measured(*ours, *[("serf", 20)] * 3)))
         with self.assertRaisesRegex(ValueError, "serf has 2"):
-            summary(measured(*ours, *[("serf", 20)] * 2))
+            outages(measured(*ours, *[("serf", 20)] * 2))
         with self.assertRaisesRegex(ValueError, "one size"):
-            summary(measured(*ours, *[("serf", 10)] * 3))
+            outages(measured(*ours, *[("serf", 10)] * 3))
 
     def test_a_comparison_of_failovers_needs_one_size(self):
         def run(system, size):
@@ -56,10 +56,10 @@ def block(name: str, outputs: dict[str, str]) -> str:
 class UnfinishedRuns(unittest.TestCase):
     def test_the_samples_of_a_failed_command_are_refused(self) -> None:
         output = f"tests/bench/outages\n{measured(*[('muster', 20)] * 3).text}\n"
-        self.assertIn("| Muster |", block("summary", {"outages": output}))
+        self.assertIn("| Muster |", block("outages", {"outages": output}))
         for status in 1, 124, -9:
             with self.assertRaisesRegex(ValueError, f"1 of the commands .* status {status}"):
-                block("summary", {"outages": f"{output}# exit status {status}\n"})
+                block("outages", {"outages": f"{output}# exit status {status}\n"})
 
     def test_a_failed_round_is_published_with_a_remark(self) -> None:
         output = "tests/bench/busy-hosts\n## Cron\n\n3 rounds.\n\n| Missed |\n|---|\n| 30 |\n# exit status "
@@ -71,6 +71,15 @@ class UnfinishedRuns(unittest.TestCase):
         samples = "".join(f"stalls\tSerf\tdetection\t{value}\n" for value in (1, "inf", 2))
         output = f"tests/bench/busy-hosts\n{samples}Note.\n\n| System | Runs |\n|---|---|\n| Serf | 3 |\n"
         self.assertIn("1 of 3 for Serf", block("stalls", {"stalls": output}))
+
+    def test_only_the_last_release_is_omitted(self) -> None:
+        systems = "Muster", "Muster, last release"
+        samples = "".join(f"stalls\t{system}\tdetection\t{value}\n" for system in systems for value in (1, "inf", 2))
+        rows = "".join(f"| {system} | 3 |\n" for system in systems)
+        text = block("stalls", {"stalls": f"tests/bench/busy-hosts\n{samples}Note.\n\n| System | Runs |\n|---|---|\n{rows}"})
+        self.assertIn("| Muster | 3 |", text)
+        self.assertIn("1 of 3 for Muster (stalls)", text)
+        self.assertNotIn("last release", text)
 
     def test_a_system_without_samples_is_not_omitted(self) -> None:
         with self.assertRaisesRegex(ValueError, "serf has 0"):
@@ -88,13 +97,21 @@ class UnfinishedRuns(unittest.TestCase):
         times = {"Muster": 4, "Muster `fast`": 1, "Consul": 5, "etcd": 2}
         locks = "".join(f"lock holder\t{system}\t{end}\t{time}\n" for system, time in times.items() for end in ends)
         slow = "".join(f"{step}\t{one}\tfalse deaths\t0\n{step}\t{one}\tdetection\t3\n" for one in ("Muster", "Serf"))
+        loss = {"muster": 7, "serf": "inf", "consul": "inf"}
         outputs = {
+            "outages": "run\n" + measured(*[("muster", 20), ("serf", 20)] * 3).text,
+            "half-broken": "run\n" + 3 * "".join(f"loss-50 stays unlisted\t{one}\t7\t{time}\n" for one, time in loss.items()),
             "services": "tests/system/services/run\nRepetitions: 3.\n|  | Muster | Consul |\n|---|---|---|\n"
             "| Killed process leaves DNS | 5 ms | 1.50 s |\n| Endpoint of a switched-off host | 1 s | 2 s |\n",
             "failover": "run\n" + 3 * locks,
             "slow-links": "run\n" + 3 * slow,
         }
-        for row in "leaves DNS | 0.005 s | 1.50 s (Consul) |", "passes on | 4.00 s | 2.00 s (etcd) |":
+        for row in (
+            "tolerates | 3.00 s | 3.00 s (Serf) |",
+            "leaves DNS | 0.005 s | 1.50 s (Consul) |",
+            "stays unlisted | 7.00 s | never (Serf, Consul) |",
+            "passes on | 4.00 s | **2.00 s (etcd)** |",
+        ):
             self.assertIn(row, block("best-peers", outputs))
         outputs["slow-links"] += f"{step}\tSerf\tfalse deaths\t1\n"
         with self.assertRaisesRegex(ValueError, "only 3 of 4 runs"):
