@@ -148,11 +148,12 @@ fn the_recipes_refer_to_existing_items() {
     assert!(checked > 10, "only {checked} names were looked for");
 }
 
-/// A table in docs/testing.md names tests, and properties of the simulator.
+/// A table in docs/internals/testing.md names tests, and properties of the simulator.
 #[test]
 fn the_tests_of_the_guarantees_exist() {
     let files = files::all();
-    let page = files.iter().find(|file| file.path == "docs/testing.md");
+    let path = "docs/internals/testing.md";
+    let page = files.iter().find(|file| file.path == path);
     let rows = page.expect("the page exists").text.lines();
     let cells = rows.filter_map(|row| row.strip_suffix(" |")?.rsplit('|').next());
     let names = cells.flat_map(quoted).filter(|name| !name.contains('/'));
@@ -170,7 +171,7 @@ fn the_tests_of_the_guarantees_exist() {
     };
     let missing = names.iter().filter(is_missing).map(ToString::to_string);
     files::none(
-        "docs/testing.md names tests that do not exist",
+        "docs/internals/testing.md names tests that do not exist",
         &missing.collect::<Vec<_>>(),
     );
     assert!(names.len() > 50, "only {} names were found", names.len());

@@ -146,6 +146,21 @@ while True:
 
 
 @pytest.mark.system
+def test_dev(sidecar: Sidecar, programs: Programs, tmp_path: Path) -> None:
+    dev, compete = samples("dev")
+    host = Host(tmp_path, programs, sidecar)
+    os.mkfifo(tmp_path / "prompt")
+    screen = host.start(f"{dev.strip()} <>prompt")
+    folder = Path(screen.wait_for("list muster members").split()[-1]).parent
+    leaders = host.start(f"DIR={folder}\n{compete}wait")
+    first = leaders.wait_for(" leads").split()[0]
+    (tmp_path / "prompt").write_text(f"kill {first}\n")
+    leaders.wait_for("n5 leads" if first == "n1" else "n1 leads")
+    (tmp_path / "prompt").write_text("quit\n")
+    eventually(lambda: not folder.exists())
+
+
+@pytest.mark.system
 @pytest.mark.short_timeouts
 def test_events(hosts: Tuple[Host, Host]) -> None:
     here, there = hosts
@@ -234,9 +249,10 @@ def test_metrics(hosts: Tuple[Host, Host]) -> None:
     assert "muster_members" in here.run(scrape)
 
 
-def test_operating(hosts: Tuple[Host, Host]) -> None:
+def test_proxies(hosts: Tuple[Host, Host]) -> None:
+    """`test_services` runs the other sample of this page."""
     here, _ = hosts
-    (update,) = commands(*samples("operating"))
+    _, (update,) = map(commands, samples("proxies"))
     here.start(update).wait_for("update runs")
 
 
@@ -253,7 +269,7 @@ def test_programs(hosts: Tuple[Host, Host]) -> None:
 @pytest.mark.system
 def test_services(hosts: Tuple[Host, Host], web: Web) -> None:
     here, there = hosts
-    text = "".join(samples("services")).replace("\\\n", "").replace("8080", str(web.server_port))
+    text = "".join(samples("services") + samples("proxies")).replace("\\\n", "").replace("8080", str(web.server_port))
 
     def command(words: str) -> str:
         return next(line for line in text.splitlines() if words in line)

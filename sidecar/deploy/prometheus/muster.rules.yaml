@@ -1,5 +1,5 @@
 # Prometheus alerts for Muster. Scrape the agents of each cluster as a separate job. MusterDown checks the scrape status
-# only of the job named "muster". See docs/operating.md#alerts for details.
+# only of the job named "muster". See docs/monitoring.md#alerts for details.
 groups:
   - name: muster
     rules:
@@ -54,7 +54,7 @@ groups:
         annotations:
           summary: "The agent at {{ $labels.instance }} is not responding, or is stuck"
           description: "If the host is healthy, restart the agent: `systemctl restart muster`."
-          manual: docs/operating.md#health-checks
+          manual: docs/monitoring.md#health-checks
 
       - alert: MusterNotReady
         expr: muster_ready == 0 unless on (job, instance) muster_quorum{state="lost"} == 1
@@ -72,7 +72,7 @@ groups:
         annotations:
           summary: "{{ $labels.job }} has {{ $value }} coordinators instead of one"
           description: "Compare the output of `muster coordinator` on several hosts, and look for a network partition between them."
-          manual: docs/operating.md#alerts
+          manual: docs/monitoring.md#alerts
 
       - alert: MusterConflict
         expr: muster_conflict == 1
@@ -99,7 +99,7 @@ groups:
         annotations:
           summary: "The agent at {{ $labels.instance }} could not write to its data directory, and no longer votes"
           description: "This is a disk problem, not a RAM problem. Free disk space or repair the disk. The agent then resumes by itself."
-          manual: docs/operating.md#alerts
+          manual: docs/monitoring.md#alerts
 
       - alert: MusterLate
         expr: increase(muster_late_total[10m]) > 10
@@ -107,7 +107,7 @@ groups:
         annotations:
           summary: "The timers of the agent at {{ $labels.instance }} fire late: its host is overloaded, or was paused"
           description: "Reduce the load on that host. A late agent detects failures more slowly."
-          manual: docs/operating.md#alerts
+          manual: docs/monitoring.md#alerts
 
       - alert: MusterStranger
         expr: sum by (job, instance) (increase(muster_dropped_total{reason=~"key|unsealed"}[10m])) > 0
@@ -143,7 +143,7 @@ groups:
         annotations:
           summary: "The lock {{ $labels.lock }} in {{ $labels.job }} has {{ $value }} waiters and no holder"
           description: "Find its waiters on the web page, and run `muster doctor` on their hosts."
-          manual: docs/operating.md#alerts
+          manual: docs/monitoring.md#alerts
 
       - alert: MusterStandbysIneligible
         expr: max by (job, lock) (muster_lock_ineligible_standbys) > 0
@@ -192,7 +192,7 @@ groups:
         annotations:
           summary: "{{ $value }} shards of the group {{ $labels.group }} in {{ $labels.job }} have no owner"
           description: "Run `muster shards GROUP` to see its workers and why they get no shards. If it has none, start one."
-          manual: docs/operating.md#alerts
+          manual: docs/monitoring.md#alerts
 
       - alert: MusterShardsFailing
         expr: >-
@@ -205,4 +205,4 @@ groups:
         annotations:
           summary: "The work on {{ $value }} shards of the group {{ $labels.group }} in {{ $labels.job }} keeps failing"
           description: "Run `muster shards GROUP` to see the failing shards and their last errors."
-          manual: docs/operating.md#alerts
+          manual: docs/monitoring.md#alerts

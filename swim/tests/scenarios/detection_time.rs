@@ -1,5 +1,5 @@
 //! How soon each preset detects a failed host, what that costs, and which outages it rides out
-//! (`docs/events.md`).
+//! (`docs/timing.md`).
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! HAProxy and nginx follow a service through DNS, configured as in docs/services.md.
+//! HAProxy and nginx follow a service through DNS, configured as in docs/proxies.md.
 
 use std::collections::BTreeSet;
 use std::io::{self, Read, Write};

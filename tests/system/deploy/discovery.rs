@@ -1,4 +1,4 @@
-//! Prometheus discovers the endpoints of a service, configured as in docs/services.md.
+//! Prometheus discovers the endpoints of a service, configured as in docs/proxies.md.
 //!
 //! Debian builds it without `consul_sd_configs`, so this covers only `http_sd_configs`.
 

@@ -1,4 +1,4 @@
-//! A cluster with the service `web`, for clients that are configured as in docs/services.md.
+//! A cluster with the service `web`, for clients that are configured as in docs/proxies.md.
 //!
 //! Each test has its own network namespace, so the page's addresses and ports work unchanged.
 
@@ -12,9 +12,9 @@ use rustix::process::Signal;
 
 use crate::{TIMEOUT, agents, root, succeed};
 
-/// The first code block under a heading of docs/services.md.
+/// The first code block under a heading of docs/proxies.md.
 pub(crate) fn documented(heading: &str) -> String {
-    let page = fs::read_to_string(root().join("docs/services.md")).expect("there is a page");
+    let page = fs::read_to_string(root().join("docs/proxies.md")).expect("there is a page");
     let block = page
         .split_once(&format!("# {heading}\n"))
         .and_then(|(_, section)| section.split("```").nth(1)?.split_once('\n'));

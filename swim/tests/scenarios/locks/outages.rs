@@ -1,4 +1,4 @@
-//! How long an outage a lock survives, as `docs/locks.md` states it.
+//! How long an outage a lock survives, as `docs/timing.md` states it.
 
 use std::time::Duration;
 

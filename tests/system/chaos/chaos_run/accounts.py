@@ -72,7 +72,7 @@ def lasting_problem(cluster: Cluster) -> str | None:
     problems = ask(machine, "/v1/problems").get("problems", [])
     if lacks_spare and not any(problem["type"] == "fault-tolerance" for problem in problems):
         return f"{machine.name} does not list its reduced fault tolerance"
-    # docs/events.md, "Change the timing": the values of a stopped member count until it is retired.
+    # docs/timing.md, "Change the timing": the values of a stopped member count until it is retired.
     if any("absent member" in text for text in machine.status().get("timing_differences", [])):
         problems = [problem for problem in problems if problem["type"] != "timing-retained"]
     for problem in problems:

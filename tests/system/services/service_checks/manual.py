@@ -8,7 +8,7 @@ from testbed.report import Failure
 DOCS = Path(__file__).resolve().parents[4] / "docs"
 
 
-def code_block(containing: str, page: str = "services.md") -> str:
+def code_block(containing: str, page: str = "proxies.md") -> str:
     blocks: list[str] = re.findall(r"^```\w*\n(.*?)^```$", (DOCS / page).read_text(), re.MULTILINE | re.DOTALL)
     found = [block for block in blocks if containing in block]
     if len(found) != 1:

@@ -48,7 +48,7 @@ def beyond(limit: float, one: Disturbance, end: float, effects: set[Effect], hos
 
 
 def verdicts(one: Disturbance) -> Iterator[Allowance]:
-    """docs/events.md, "Detection time"."""
+    """docs/timing.md, "Detection time"."""
     tolerance = one.lowest.outage_tolerance
     if one.kind in AGENT_DOWN:
         yield Allowance({Effect.VERDICT}, one.hosts, one.first, one.steady)
@@ -59,7 +59,7 @@ def verdicts(one: Disturbance) -> Iterator[Allowance]:
 
 
 def lost_leases(one: Disturbance) -> Iterator[Allowance]:
-    """docs/locks.md, "Which outages terminate a job"."""
+    """docs/timing.md, "Which outages terminate a job"."""
     tolerance, effects = one.lowest.outage_tolerance, {*TERMINATION, Effect.SKIPPED_CRON}
     end = one.last + RESUMPTION if one.kind in AGENT_DOWN else one.last
     if one.is_light_loss or one.is_routine:
@@ -115,7 +115,7 @@ def repeated_cron_jobs(one: Disturbance) -> Iterator[Allowance]:
 
 
 def slow_links(one: Disturbance) -> Iterator[Allowance]:
-    """docs/events.md, "Slow links"."""
+    """docs/timing.md, "Slow links"."""
     if one.kind != "slow":
         return
     round_trip, tolerance = one.facts["round_trip"], one.lowest.outage_tolerance

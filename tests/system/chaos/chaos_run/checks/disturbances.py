@@ -41,7 +41,7 @@ RETURN = 1
 ELECTION = 0.6
 SAVES_PER_ELECTION = 5
 
-# docs/locks.md, "Restarting the agent": the seconds from the exit of an agent to its start that cost no job.
+# docs/restarts.md, "Locks and shards": the seconds from the exit of an agent to its start that cost no job.
 ROUTINE_RESTART = 1
 
 # The seconds until a removed member is readmitted, if that is its first removal.
