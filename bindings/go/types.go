@@ -539,7 +539,7 @@ type LockInfo struct {
 
 // LockAction: A pause, move or revocation of a lock, and who requested it.
 type LockAction struct {
-	// The member on which it was requested. Absent if that was before cluster version 8.
+	// The member on which it was requested. Absent if that is not known.
 	Member string `json:"member,omitempty"`
 	// The length of the pause, in milliseconds (`paused`).
 	PauseMs uint64 `json:"pause_ms,omitempty"`
@@ -582,8 +582,7 @@ type lockLine struct {
 	Ahead uint64 `json:"ahead,omitempty"`
 	// A human-readable explanation of `reason`.
 	Detail string `json:"detail,omitempty"`
-	// How long before `until` the holder must begin to stop, in milliseconds (`held`). Before
-	// release 0.4 it is absent; use a third of `lease_ms`.
+	// How long before `until` the holder must begin to stop, in milliseconds (`held`).
 	GraceMs uint64 `json:"grace_ms,omitempty"`
 	// The member on which the lock is held, if known (`waiting`, `refused`).
 	Holder string `json:"holder,omitempty"`
@@ -854,7 +853,7 @@ type ShardInfo struct {
 type ShardGroup struct {
 	// The number of shards.
 	Count int `json:"count"`
-	// The number of shards in any state that are failing. Absent before release 0.4.
+	// The number of shards in any state that are failing.
 	Failing uint64 `json:"failing"`
 	// The number of shards that are revoked, and not yet released.
 	Moving uint64 `json:"moving"`
@@ -884,7 +883,7 @@ type shardLine struct {
 	// A human-readable explanation of `reason`.
 	Detail string `json:"detail,omitempty"`
 	// How long before `until` the worker must begin to stop, in milliseconds (`acquired`,
-	// `renewed`). Before release 0.4 it is absent; use a third of `lease_ms`.
+	// `renewed`).
 	GraceMs uint64 `json:"grace_ms,omitempty"`
 	// The duration of the lease after each renewal, in milliseconds (`acquired`, `renewed`).
 	LeaseMs uint64 `json:"lease_ms,omitempty"`
@@ -1017,15 +1016,14 @@ type Status struct {
 	// The cluster's name.
 	Cluster string `json:"cluster"`
 	// The protocol version that the cluster uses: 8 for release 0.6, and 9 for 0.7. Absent until
-	// the member has joined a cluster, and before release 0.6.
+	// the member has joined a cluster.
 	ClusterVersion int `json:"cluster_version,omitempty"`
 	// The path of the agent's settings file, or null if it has none.
 	Config string `json:"config"`
 	// The ID of another cluster with the same name that this agent has met, or null. The two
 	// clusters stay separate.
 	Conflict string `json:"conflict"`
-	// The address of a member of the cluster in `conflict`. Absent without a conflict, and before
-	// release 0.5.
+	// The address of a member of the cluster in `conflict`. Absent without a conflict.
 	ConflictAddr string `json:"conflict_addr,omitempty"`
 	// The address of the listener for Consul's API, if there is one.
 	ConsulHTTP string `json:"consul_http,omitempty"`
@@ -1088,7 +1086,7 @@ type Status struct {
 	OutageToleranceMs uint64 `json:"outage_tolerance_ms,omitempty"`
 	// The agent's process ID, in its own PID namespace.
 	PID uint64 `json:"pid"`
-	// The highest protocol version that the agent supports. Release 0.1 has version 1.
+	// The highest protocol version that the agent supports.
 	Protocol int `json:"protocol"`
 	// `held` while a majority of the voters is known to be working. It is `forming` before the
 	// cluster has formed, and for a few seconds while a starting agent looks for the voters. It is
@@ -1160,8 +1158,8 @@ type Event struct {
 	Endpoints []EndpointRun `json:"endpoints,omitempty"`
 	// The number of the coordinator's term, or 0 if there is none yet.
 	Epoch uint64 `json:"epoch,omitempty"`
-	// The evidence for the decision (`member-dead` with cause `convicted`, and a `member-degraded`
-	// that a coordinator of release 0.6 has decided).
+	// The evidence for the decision (`member-dead` with cause `convicted`, and during an upgrade
+	// also `member-degraded`).
 	Grounds *Grounds `json:"grounds,omitempty"`
 	// The group's name.
 	Group string `json:"group,omitempty"`

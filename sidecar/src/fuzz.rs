@@ -63,6 +63,7 @@ fn dns_query(query: &[u8], transport: Transport, catalog: &Arc<SharedCatalog>) {
         domain: "muster".to_owned(),
         cluster: "prod".to_owned(),
         ttl: 0,
+        only_passing: false,
         server: [127, 0, 0, 1].into(),
     };
     let responder = Responder {

@@ -42,6 +42,7 @@ pub mod clock;
 mod compat;
 mod connection;
 pub mod daemon;
+mod descendants;
 mod dns;
 #[cfg(feature = "fuzz")]
 pub mod fuzz;

@@ -243,6 +243,7 @@ need_service_tools() {
         case $part in
         clients) need_consul_readers ;;
         programs) need_consul_writers ;;
+        nomad) need_nomad ;;
         records) need_packages dig:bind9-dnsutils ;;
         moving) need_packages curl:curl jq:jq serf:serf ;;
         story) need_packages haproxy:haproxy ;;
@@ -262,9 +263,11 @@ need_consul_readers() {
         PROMETHEUS_WITH_CONSUL=$(need_conda prometheus 2.34.0)/prometheus
 }
 
+need_nomad() { need_linked 1.11.3 nomad nomad; }
+
 # Ansible's module `consul` fails with the current py-consul.
 need_consul_writers() {
-    need_linked 2.0.1 vault vault && need_linked 1.11.3 nomad nomad && need_npm tests/system/services/programs &&
+    need_linked 2.0.1 vault vault && need_nomad && need_npm tests/system/services/programs &&
         need_python ansible --no-compile ansible==12.3.0 py-consul==1.2.4 && export PLAYBOOK_COMMAND=$MUSTER_PYTHON/ansible-playbook
 }
 

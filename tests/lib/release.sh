@@ -238,7 +238,7 @@ step_peers() {
         MUSTER_EARLIER='' tests/bench/fleet --smoke && tests/bench/thousand --members 10 --failures 1 --settle 3
 }
 
-readonly CONSUL_PARTS=(fields records writes filters programs spring names moving propagation)
+readonly CONSUL_PARTS=(fields records writes filters programs nomad spring names moving propagation)
 
 needs_consul() { need_root && need_service_tools "${CONSUL_PARTS[@]}"; }
 step_consul() { tests/system/services/run "${CONSUL_PARTS[@]}" --repetitions 1; }

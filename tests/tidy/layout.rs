@@ -130,7 +130,14 @@ const CORE: Layers = &[
 ];
 
 const SIDECAR: Layers = &[
-    &["access", "clock", "connection", "service", "shapes"],
+    &[
+        "access",
+        "clock",
+        "connection",
+        "descendants",
+        "service",
+        "shapes",
+    ],
     &["catalog", "history", "listener_thread", "probe"],
     &["settings"],
     &["log"],

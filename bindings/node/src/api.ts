@@ -299,7 +299,7 @@ export interface Counts {
 export interface Downgrade {
   /** The cluster version. */
   cluster_version: number;
-  /** Whether the version is kept from rising. Only an agent of release 0.6 can return `false`. */
+  /** Whether the version is kept from rising. */
   held: boolean;
   /**
    * The members that are dead or have left, sorted. Their data directories keep their format until
@@ -501,8 +501,8 @@ export interface Event {
     | "name-taken" | "exited" | "signalled" | "detached" | "lost" | "unknown" | "member-dead"
     | "member-left" | "member-replaced" | "error" | "check-failed" | "stalled" | "moved";
   /**
-   * The evidence for the decision (`member-dead` with cause `convicted`, and a `member-degraded`
-   * that a coordinator of release 0.6 has decided).
+   * The evidence for the decision (`member-dead` with cause `convicted`, and during an upgrade also
+   * `member-degraded`).
    */
   grounds?: Grounds;
   /** The app's health (`app-up`, `app-health`). */
@@ -973,7 +973,7 @@ export interface LockAction {
   type: "paused" | "resumed" | "moved" | "revoked";
   /** When, by the coordinator's clock. RFC 3339, UTC, milliseconds. */
   time: string;
-  /** The member on which it was requested. Absent if that was before cluster version 8. */
+  /** The member on which it was requested. Absent if that is not known. */
   member?: string;
   /** The length of the pause, in milliseconds (`paused`). */
   pause_ms?: number;
@@ -1016,10 +1016,7 @@ export interface LockLine {
   ahead?: number;
   /** A human-readable explanation of `reason`. */
   detail?: string;
-  /**
-   * How long before `until` the holder must begin to stop, in milliseconds (`held`). Before release
-   * 0.4 it is absent; use a third of `lease_ms`.
-   */
+  /** How long before `until` the holder must begin to stop, in milliseconds (`held`). */
   grace_ms?: number;
   /** The member on which the lock is held, if known (`waiting`, `refused`). */
   holder?: string;
@@ -1193,6 +1190,11 @@ export interface Members {
 export interface MissedRun {
   /** Why, in one line. The agent keeps its first 200 bytes. */
   detail: string;
+  /**
+   * The fencing token of the holder, if the job was skipped because the lock had been held for
+   * longer than its `--min-hold`.
+   */
+  held_token?: number;
   /**
    * Whether the candidate was drained or ineligible. That is an incident only if no other host runs
    * the job.
@@ -1548,7 +1550,7 @@ export interface ShardGroup {
   reserved: number;
   /** The number of other shards without a known owner. */
   unowned: number;
-  /** The number of shards in any state that are failing. Absent before release 0.4. */
+  /** The number of shards in any state that are failing. */
   failing: number;
 }
 
@@ -1574,7 +1576,6 @@ export interface ShardLine {
   detail?: string;
   /**
    * How long before `until` the worker must begin to stop, in milliseconds (`acquired`, `renewed`).
-   * Before release 0.4 it is absent; use a third of `lease_ms`.
    */
   grace_ms?: number;
   /** The duration of the lease after each renewal, in milliseconds (`acquired`, `renewed`). */
@@ -1756,7 +1757,7 @@ export interface Status {
   health: number;
   /** The phase of the agent's lifecycle: `joining`, `member`, `leaving`, `left` or `removed`. */
   lifecycle: "joining" | "member" | "leaving" | "left" | "removed";
-  /** The highest protocol version that the agent supports. Release 0.1 has version 1. */
+  /** The highest protocol version that the agent supports. */
   protocol: number;
   /**
    * The members that keep the cluster version from rising: they run an earlier release or set
@@ -1798,13 +1799,10 @@ export interface Status {
   address_unreachable?: boolean;
   /**
    * The protocol version that the cluster uses: 8 for release 0.6, and 9 for 0.7. Absent until the
-   * member has joined a cluster, and before release 0.6.
+   * member has joined a cluster.
    */
   cluster_version?: number;
-  /**
-   * The address of a member of the cluster in `conflict`. Absent without a conflict, and before
-   * release 0.5.
-   */
+  /** The address of a member of the cluster in `conflict`. Absent without a conflict. */
   conflict_addr?: string;
   /** The address of the listener for Consul's API, if there is one. */
   consul_http?: string;

@@ -266,7 +266,7 @@ pub struct Status<S = Counters> {
     /// The phase of the agent's lifecycle: `joining`, `member`, `leaving`, `left` or `removed`.
     #[cfg_attr(feature = "schema", schemars(extend("enum" = ["joining", "member", "leaving", "left", "removed"])))]
     pub lifecycle: Word,
-    /// The highest protocol version that the agent supports. Release 0.1 has version 1.
+    /// The highest protocol version that the agent supports.
     #[serde(default)]
     pub protocol: u8,
     /// The members that keep the cluster version from rising: they run an earlier release or set
@@ -380,8 +380,7 @@ pub struct StatusReport<S = Counters> {
     /// Present and true if `read_users` or `read_groups` limits read access to the socket.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub read_restricted: bool,
-    /// The address of a member of the cluster in `conflict`. Absent without a conflict, and before
-    /// release 0.5.
+    /// The address of a member of the cluster in `conflict`. Absent without a conflict.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub conflict_addr: Option<String>,
     /// The absent members for which this agent keeps a removed key, sorted. Absent if there are
@@ -397,7 +396,7 @@ pub struct StatusReport<S = Counters> {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub removed: Vec<String>,
     /// The protocol version that the cluster uses: 8 for release 0.6, and 9 for 0.7. Absent until
-    /// the member has joined a cluster, and before release 0.6.
+    /// the member has joined a cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster_version: Option<u8>,
     /// Present and true while `muster downgrade` keeps the cluster version from rising.

@@ -145,6 +145,15 @@ groups:
           description: "Find its waiters on the web page, and run `muster doctor` on their hosts."
           manual: docs/monitoring.md#alerts
 
+      - alert: MusterRunsMissed
+        expr: max by (job, lock) (muster_lock_missed_runs) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The cron job {{ $labels.lock }} in {{ $labels.job }} has missed {{ $value }} runs, because its lock is still held"
+          description: "An earlier run may hang. `muster explain --lock NAME` shows where it runs."
+          manual: docs/history.md#open-problems
+
       - alert: MusterStandbysIneligible
         expr: max by (job, lock) (muster_lock_ineligible_standbys) > 0
         for: 5m

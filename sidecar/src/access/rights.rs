@@ -240,8 +240,8 @@ impl FromStr for Right {
         };
         let advice = if name.is_empty() {
             "has no name; add one after a colon, or * for all"
-        } else if name.contains(',') {
-            "contains a comma; separate rights with spaces"
+        } else if name.contains(',') || name.ends_with(';') {
+            "contains a comma or ends with a semicolon; separate rights with spaces"
         } else if name.strip_suffix('*').unwrap_or(name).contains('*') {
             "has a * before its end; only a prefix can be matched"
         } else {
@@ -329,6 +329,7 @@ mod tests {
             ("7 lock", "\"lock\" has no name"),
             ("7 lock: db", "\"lock:\" has no name"),
             ("7 lock:db, service:db", "\"lock:db,\" contains a comma"),
+            ("7 lock:db; service:db", "ends with a semicolon"),
             ("7 lock:*-db", "only a prefix"),
             ("no-such-user lock:db", "no user \"no-such-user\""),
             ("@no-such-group lock:db", "no group \"no-such-group\""),

@@ -60,7 +60,7 @@ pub use events::EventLog;
 pub(crate) use features::{
     AppSnapshot, Delivery, DismissError, Drain, Resumption, RunOf, SavedServices, Selection,
     ServiceFailure, Serving, ShardFailure, TagState, TagStore, Worker, Write, WriteError,
-    WriteRequest, is_local, local_or_loopback,
+    WriteRequest, address_candidates, is_local, local_or_loopback,
 };
 pub use handle::Handle;
 pub(crate) use handle::{Listeners, Paths};

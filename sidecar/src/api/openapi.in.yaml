@@ -452,7 +452,7 @@ paths:
             Muster-App-Id:
               description: >-
                 Identifies the app until it ends, also after it has resumed. Send it with each write of the app's
-                ledger. It is absent if the app's name is not valid for a ledger, and before release 0.6.
+                ledger. It is absent if the app's name is not valid for a ledger.
               schema: *app_id
             Cache-Control: *no_store
           lines:
@@ -494,6 +494,9 @@ paths:
         id:
           description: The check's ID. The default is all of the app's checks that have `reported` or `ttl`.
           schema: { type: string }
+        address:
+          description: The IP address at which the check has passed. If the endpoint's host name resolves to it, the endpoint is published there.
+          schema: { type: string, anyOf: [{ format: ipv4 }, { format: ipv6 }] }
       requestBody:
         description: *form_is_json
         required: true
@@ -687,7 +690,6 @@ paths:
         Muster-Buffer:
           description: >-
             `true` delays the response headers until the first outcome is known, so that the client wakes only once.
-            Agents before 0.3 ignore it.
           schema: { type: boolean, default: false }
       requestBody:
         description: 'The body for the consumers: up to 64 KiB of text or binary data.'
@@ -1478,7 +1480,7 @@ paths:
       operationId: reload
       summary: Reload the settings file and the key file.
       description: >-
-        Does the same as `SIGHUP`, and returns the outcome. The agent applies the services, `app_rights`,
+        Does the same as `SIGHUP`, and returns the outcome. The agent applies the services, `app_rights`, `check_subnets`,
         `log_level`, `tags`,
         `key_file`, `key_grace`, `plaintext`, `restart_grace`, `service_dir`, `outage_tolerance`,
         `termination_grace`, `lease`, `stall_timeout` and `suspicion`.

@@ -8,6 +8,7 @@ mod own;
 #[cfg(any(test, feature = "fuzz"))]
 pub(crate) mod sample;
 mod service;
+mod store_users;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -23,6 +24,7 @@ use xxhash_rust::xxh3::Xxh3;
 pub(crate) use self::outages::Outage;
 pub(crate) use self::own::{OwnChecks, OwnService};
 pub(crate) use self::service::ServiceEntry;
+pub(crate) use self::store_users::{StoreUser, StoreUsers};
 use crate::connection::ConnectedHosts;
 
 /// The latest snapshot, and the counters of the work on services.
@@ -34,6 +36,7 @@ pub(crate) struct SharedCatalog {
     round_trips: Mutex<Arc<RoundTrips>>,
     /// Apart for the same reason.
     own_checks: Mutex<Arc<OwnChecks>>,
+    pub(crate) store_users: StoreUsers,
     pub(crate) counters: Counters,
 }
 
@@ -138,6 +141,7 @@ impl SharedCatalog {
             current: Mutex::new((Arc::new(snapshot), sender)),
             round_trips: Mutex::default(),
             own_checks: Mutex::default(),
+            store_users: StoreUsers::default(),
             counters: Counters::default(),
         }
     }

@@ -25,7 +25,8 @@ pub(crate) fn identity() -> Identity {
 
 /// Has one member, and each service with that many listed endpoints and one failing endpoint.
 ///
-/// Endpoint N has the address 10.0.0.N and port 80. The first has the tag `V1.2`.
+/// Endpoint N has the address 10.0.0.N and port 80. The first has the tag `V1.2`. In the service
+/// `weighted`, the weight is 10, and the second warns.
 pub(crate) fn catalog(services: &[(&str, u32)]) -> Arc<SharedCatalog> {
     let now = Clock::start().now();
     let memory = PersistentState::volatile(VoterKey::from_seed(&[1; 32]));
@@ -39,11 +40,14 @@ pub(crate) fn catalog(services: &[(&str, u32)]) -> Arc<SharedCatalog> {
         let mut definition = Service::new(service, 80);
         definition.address = Some(IpAddr::V4(Ipv4Addr::from_bits(10 << 24 | number)));
         definition.tags = Vec::from_iter((number == 1).then(|| "V1.2".to_owned()));
+        definition.details.weights = (service == "weighted").then_some((10, 1));
         let mut endpoint = model.endpoints[0].clone();
         (endpoint.app, endpoint.service) =
             (format!("{service}-{number}").into(), definition.into());
         if number == 0 {
             (endpoint.state, endpoint.is_listed) = (EndpointState::Starting, false);
+        } else if (service, number) == ("weighted", 2) {
+            endpoint.state = EndpointState::Warning;
         }
         endpoint
     };

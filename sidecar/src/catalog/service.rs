@@ -1,5 +1,6 @@
 //! One service in the shared catalog. A change replaces only the endpoints of its members.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use muster_swim::{Endpoint, Listing, Name};
@@ -32,16 +33,26 @@ impl ServiceEntry {
         }
     }
 
-    /// If the service has an endpoint under a lock and listed ones without: that lock, and the
-    /// members of the latter.
+    /// If the service has an endpoint under a lock and listed ones without that lock: the lock, and
+    /// the members of the latter. Leaders under different locks are fine if their tags differ, as
+    /// those of the partitions of one database do.
     pub(crate) fn endpoints_outside_lock(&self) -> Option<(&str, Vec<Name>)> {
         if self.under_lock == 0 {
             return None;
         }
         let running = || self.listing.endpoints.iter().filter(|of| !of.is_retained);
-        let (lock, _) = running().find_map(|of| of.service.lock())?;
-        let plain = running().filter(|of| of.is_listed && of.service.lock().is_none());
-        let members: Vec<Name> = plain.map(|of| of.member.clone()).collect();
+        let (mut lock, _) = running().find_map(|of| of.service.lock())?;
+        let (mut members, mut lock_of_tags) = (Vec::new(), BTreeMap::new());
+        for endpoint in running().filter(|of| of.is_listed) {
+            if let Some((own, _)) = endpoint.service.lock() {
+                let tags = BTreeSet::from_iter(&endpoint.service.tags);
+                match *lock_of_tags.entry(tags).or_insert(own) {
+                    first if first == own => continue,
+                    first => lock = first,
+                }
+            }
+            members.push(endpoint.member.clone());
+        }
         (!members.is_empty()).then_some((lock, members))
     }
 

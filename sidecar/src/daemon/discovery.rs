@@ -52,6 +52,7 @@ impl Sockets {
             let zone = Zone {
                 server: bound.unwrap_or_else(|| handle.read(|node| node.identity().addr.ip())),
                 domain: settings.dns_domain.clone(),
+                only_passing: settings.dns_only_passing,
                 cluster: settings.cluster.to_string(),
                 ttl: u32::try_from(settings.dns_ttl.as_secs()).unwrap_or(u32::MAX),
             };

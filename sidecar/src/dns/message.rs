@@ -1,6 +1,6 @@
 //! Reads a DNS query, and writes its response.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use domain::base::iana::{Class, Opcode, OptRcode, Rcode, Rtype};
@@ -9,7 +9,7 @@ use domain::base::{Header, Message, MessageBuilder, Name, Question, Serial, ToNa
 use domain::rdata::{A, Aaaa, AllRecordData, Ns, Ptr, Soa, Srv, Txt};
 use muster_swim::Tags;
 
-use super::zone::{Found, ID_DIGITS, SERVER, Zone};
+use super::zone::{Found, ID_DIGITS, SERVER, Target, Zone};
 use crate::catalog::SharedCatalog;
 
 /// The size of a UDP response without EDNS, and the most that a datagram holds.
@@ -61,8 +61,8 @@ struct Reply {
     answers: Vec<Data>,
     /// The addresses of the targets of SRV and NS records.
     additional: Vec<(OwnedName, Data)>,
-    /// Set for a negative answer.
-    soa: Option<Data>,
+    /// Set for a negative answer, with its owner.
+    soa: Option<(OwnedName, Data)>,
 }
 
 impl Responder {
@@ -141,14 +141,21 @@ impl Responder {
                 return (rcode, reply);
             }
         }
-        reply.soa = reply.answers.is_empty().then(|| self.soa());
+        reply.soa = reply
+            .answers
+            .is_empty()
+            .then(|| (soa_owner(question.qname(), rcode), self.soa()));
         (rcode, reply)
     }
 
-    fn locate(&self, mut endpoints: Vec<(u64, SocketAddr, u16)>, reply: &mut Reply) {
+    fn locate(&self, mut endpoints: Vec<Target>, reply: &mut Reply) {
         fastrand::shuffle(&mut endpoints);
         for (id, addr, weight) in endpoints {
-            let target = self.name(&format!("{id:0ID_DIGITS$x}.endpoint."));
+            let target = self.name(&match (id, addr.ip()) {
+                (Some(id), _) => format!("{id:0ID_DIGITS$x}.endpoint."),
+                (None, IpAddr::V4(ip)) => format!("{:08x}.addr.", ip.to_bits()),
+                (None, IpAddr::V6(ip)) => format!("{:032x}.addr.", ip.to_bits()),
+            });
             reply
                 .answers
                 .push(Srv::new(1, weight, addr.port(), target.clone()).into());
@@ -226,8 +233,8 @@ impl Responder {
             records.all(|record| answers.push(record).is_ok())
         });
         let mut authority = answers.authority();
-        if let Some(soa) = &reply.soa {
-            is_whole &= authority.push((self.name(""), ttl, soa)).is_ok();
+        if let Some((owner, soa)) = &reply.soa {
+            is_whole &= authority.push((owner, ttl, soa)).is_ok();
         }
         let mut additional = authority.additional();
         // A client can ask for the addresses that do not fit.
@@ -277,6 +284,16 @@ impl Query {
     fn has_unknown_edns(&self) -> bool {
         self.edns.is_some_and(|edns| edns.version > 0)
     }
+}
+
+/// A resolver may forward or delegate any part of the domain, and BIND rejects an SOA from above
+/// that part. So the owner is the name itself, or its parent if it does not exist.
+fn soa_owner(name: &OwnedName, rcode: Rcode) -> OwnedName {
+    let parent = name
+        .iter_suffixes()
+        .nth(1)
+        .filter(|_| rcode == Rcode::NXDOMAIN);
+    parent.map_or_else(|| name.clone(), |parent| parent.to_name())
 }
 
 /// The records of the queried type, shuffled and without duplicates.

@@ -15,6 +15,7 @@ fn responder(services: &[(&str, u32)]) -> Responder {
         domain: "muster".to_owned(),
         cluster: "prod".to_owned(),
         ttl: 7,
+        only_passing: false,
         server: [192, 0, 2, 53].into(),
     };
     Responder {
@@ -125,6 +126,24 @@ fn each_srv_target_resolves_and_the_order_varies() {
 }
 
 #[test]
+fn weights_are_scaled_for_haproxy_and_only_passing_leaves_out_a_warning() {
+    let mut responder = responder(&[("weighted", 2)]);
+    let weights = |responder: &Responder, domain: &str| {
+        let response = ask(
+            responder,
+            &format!("_weighted._tcp.service.{domain}"),
+            Rtype::SRV,
+        );
+        let weight = |record: &String| record.split(' ').nth(3).unwrap().parse::<u16>().unwrap();
+        Vec::from_iter(BTreeSet::from_iter(answers(&response).iter().map(weight)))
+    };
+    assert_eq!(weights(&responder, "muster"), [1, 10]);
+    assert_eq!(weights(&responder, "haproxy.muster"), [256, 2560]);
+    responder.zone.only_passing = true;
+    assert_eq!(weights(&responder, "muster"), [10]);
+}
+
+#[test]
 fn only_unknown_names_get_nxdomain_and_negative_answers_have_an_soa() {
     let responder = responder(&[("web", 1), ("down", 0)]);
     let cases = [
@@ -157,8 +176,12 @@ fn only_unknown_names_get_nxdomain_and_negative_answers_have_an_soa() {
             "{name}"
         );
         let soa = records(&response, 1).concat();
+        let owner = match rcode {
+            Rcode::NXDOMAIN => name.split_once('.').unwrap().1,
+            _ => name,
+        };
         assert!(
-            soa.starts_with("muster 7 ") && soa.ends_with(" 7"),
+            soa.starts_with(&format!("{owner} 7 ")) && soa.ends_with(" 7"),
             "{name}: {soa}"
         );
     }

@@ -5,13 +5,19 @@ use std::time::Instant;
 
 use muster_swim::{Endpoint, EndpointState, Tags};
 
-use crate::catalog::{Snapshot, has_tags};
+use crate::catalog::{Presence, Snapshot, has_tags};
 
 /// The labels that only have names below them.
 const BRANCHES: [&str; 7] = ["service", "node", "endpoint", "addr", "dc", "ns", "ap"];
 
 /// The label of the name server.
 pub(super) const SERVER: &str = "ns";
+
+/// A label before the domain that multiplies the weights by [`HAPROXY_DIVISOR`].
+const HAPROXY: &str = "haproxy";
+
+/// HAProxy divides the weight of an SRV record by this, and rounds up.
+const HAPROXY_DIVISOR: u16 = 256;
 
 /// The length of an endpoint's label.
 pub(super) const ID_DIGITS: usize = 12;
@@ -24,9 +30,14 @@ pub(crate) struct Zone {
     /// The cluster's name, which may precede the domain as a datacenter does in Consul.
     pub(crate) cluster: String,
     pub(crate) ttl: u32,
+    /// Whether endpoints that warn are left out.
+    pub(crate) only_passing: bool,
     /// The address of this name server.
     pub(crate) server: IpAddr,
 }
+
+/// The ID, address and weight of an endpoint. A member that stands for one has no ID.
+pub(super) type Target = (Option<u64>, SocketAddr, u16);
 
 /// The result of looking up a name.
 #[derive(Debug, PartialEq, Eq)]
@@ -41,8 +52,8 @@ pub(super) enum Found {
     /// An address that does not depend on the shared catalog.
     Fixed(IpAddr),
     Host(IpAddr, Tags),
-    /// The ID, address and weight of each listed endpoint.
-    Service(Vec<(u64, SocketAddr, u16)>),
+    /// The listed endpoints.
+    Service(Vec<Target>),
     /// The name of an address, without the domain but with a final dot.
     Reverse(String),
 }
@@ -70,7 +81,7 @@ impl Zone {
         match labels {
             [] => Found::Branch,
             [label] if BRANCHES.contains(label) => Found::Branch,
-            [name @ .., "service"] => service(name, snapshot),
+            [name @ .., "service"] => self.service(name, snapshot),
             [name @ .., "node"] => member(&name.join("."), snapshot),
             [id, "endpoint"] => endpoint(id, snapshot).map_or(Found::Unknown, |address| {
                 Found::Host(address, Tags::default())
@@ -81,45 +92,79 @@ impl Zone {
             [rest @ .., name] if is_cluster(name) || *name == "default" => {
                 self.find_below(rest, snapshot)
             }
+            [rest @ .., HAPROXY] => match self.find_below(rest, snapshot) {
+                Found::Service(endpoints) => Found::Service(for_haproxy(endpoints)),
+                found @ (Found::Outside
+                | Found::Unknown
+                | Found::Apex
+                | Found::Branch
+                | Found::Fixed(_)
+                | Found::Host(..)
+                | Found::Reverse(_)) => found,
+            },
             [_] | [_, _] if labels.iter().all(|label| label.starts_with('_')) => {
-                service(labels, snapshot)
+                self.service(labels, snapshot)
             }
             _ => Found::Unknown,
         }
     }
+
+    fn service(&self, labels: &[&str], snapshot: &Snapshot) -> Found {
+        let is_protocol = |label: &str| ["_tcp", "_udp"].contains(&label);
+        let (name, tag) = match labels {
+            [name, tag] if name.starts_with('_') && tag.starts_with('_') => {
+                (&name[1..], (!is_protocol(tag)).then(|| tag[1..].to_owned()))
+            }
+            [tag @ .., name] => (*name, (!tag.is_empty()).then(|| tag.join("."))),
+            [] => return Found::Branch,
+        };
+        let mut entries = snapshot.named(name).peekable();
+        if entries.peek().is_none() {
+            if name == "consul" && tag.is_none() {
+                return Found::Service(voters(snapshot));
+            }
+            let mut all = snapshot
+                .services()
+                .flat_map(|entry| &entry.listing.endpoints);
+            let is_tag = |tag| all.any(|endpoint| has_tags(endpoint, &[tag]));
+            let is_branch = labels.len() == 1
+                && (is_protocol(name) || name.strip_prefix('_').is_some_and(is_tag));
+            return if is_branch {
+                Found::Branch
+            } else {
+                Found::Unknown
+            };
+        }
+        let all = entries.flat_map(|entry| entry.ids.iter().zip(&entry.listing.endpoints));
+        let listed = all.filter(|(_, endpoint)| {
+            let is_left_out = self.only_passing && endpoint.state == EndpointState::Warning;
+            endpoint.is_listed && !is_left_out && has_tags(endpoint, tag.as_slice())
+        });
+        Found::Service(
+            listed
+                .map(|(id, endpoint)| (Some(*id), endpoint.address(), weight(endpoint)))
+                .collect(),
+        )
+    }
 }
 
-fn service(labels: &[&str], snapshot: &Snapshot) -> Found {
-    let is_protocol = |label: &str| ["_tcp", "_udp"].contains(&label);
-    let (name, tag) = match labels {
-        [name, tag] if name.starts_with('_') && tag.starts_with('_') => {
-            (&name[1..], (!is_protocol(tag)).then(|| tag[1..].to_owned()))
-        }
-        [tag @ .., name] => (*name, (!tag.is_empty()).then(|| tag.join("."))),
-        [] => return Found::Branch,
-    };
-    let mut entries = snapshot.named(name).peekable();
-    if entries.peek().is_none() {
-        let mut all = snapshot
-            .services()
-            .flat_map(|entry| &entry.listing.endpoints);
-        let is_tag = |tag| all.any(|endpoint| has_tags(endpoint, &[tag]));
-        let is_branch =
-            labels.len() == 1 && (is_protocol(name) || name.strip_prefix('_').is_some_and(is_tag));
-        return if is_branch {
-            Found::Branch
-        } else {
-            Found::Unknown
-        };
+/// Consul's servers are the service `consul`.
+fn voters(snapshot: &Snapshot) -> Vec<Target> {
+    let members = snapshot.members.values();
+    let up = members.filter(|entry| entry.is_voter && entry.presence == Presence::Up);
+    up.map(|entry| (None, entry.addr, 1)).collect()
+}
+
+/// Keeps the ratios of the weights, also if the largest one would overflow.
+fn for_haproxy(mut endpoints: Vec<Target>) -> Vec<Target> {
+    let largest = endpoints
+        .iter()
+        .map(|(.., weight)| *weight)
+        .fold(1, u16::max);
+    for (.., weight) in &mut endpoints {
+        *weight *= HAPROXY_DIVISOR.min(u16::MAX / largest);
     }
-    let all = entries.flat_map(|entry| entry.ids.iter().zip(&entry.listing.endpoints));
-    let listed =
-        all.filter(|(_, endpoint)| endpoint.is_listed && has_tags(endpoint, tag.as_slice()));
-    Found::Service(
-        listed
-            .map(|(id, endpoint)| (*id, endpoint.address(), weight(endpoint)))
-            .collect(),
-    )
+    endpoints
 }
 
 fn weight(endpoint: &Endpoint) -> u16 {

@@ -110,6 +110,7 @@ open_enum! {
         ReleaseTimeout = "release-timeout",
         // Of a missed run, and of unowned shards.
         PassedOver = "passed-over",
+        LockHeld = "lock-held",
         NoWorker = "no-worker",
         // Of the end of a condition.
         Recovered = "recovered",

@@ -216,6 +216,11 @@ pub(super) fn is_passed_over(record: &Record) -> bool {
     record.kind == Kind::Run(Run::Missed) && record.cause == Some(Cause::PassedOver)
 }
 
+/// Whether a run was skipped because the holder with the record's token has kept the lock too long.
+pub(super) fn is_blocked_run(record: &Record) -> bool {
+    record.kind == Kind::Run(Run::Missed) && record.cause == Some(Cause::LockHeld)
+}
+
 /// Whether an app has ended only because its member has.
 pub(super) fn ends_with_member(record: &Record) -> bool {
     record.kind == Kind::AppDown

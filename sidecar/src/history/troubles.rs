@@ -36,6 +36,8 @@ pub(crate) struct Troubles {
     failed_holders: BTreeMap<u64, u64>,
     /// By the lock, the group, or the app and its member.
     streaks: BTreeMap<u64, Streak>,
+    /// The runs that the last holder of a lock has blocked, by the lock and the job's member.
+    blocked_runs: BTreeMap<u64, Streak>,
     /// The members, apps and locks whose last news was bad.
     subjects: BTreeSet<u64>,
 }
@@ -78,6 +80,9 @@ impl Troubles {
             insert_within(&mut self.resolved, id);
             self.note_resolution(record, time);
             return true;
+        }
+        if record::is_blocked_run(record) {
+            self.count_blocked_run(record, time);
         }
         if record::is_action_or_run(record) {
             // A drain can move thousands of locks.
@@ -178,6 +183,34 @@ impl Troubles {
             Some(known) => *known = new,
             None => drop(self.streaks.insert(subject, new)),
         }
+    }
+
+    fn count_blocked_run(&mut self, record: &Record, time: Millis) {
+        make_room(&mut self.blocked_runs, |streak| streak.last_at);
+        let mut new = Streak {
+            count: record.repeats.unwrap_or_default().saturating_add(1),
+            first_at: time,
+            last_at: time,
+            last: record.clone(),
+        };
+        let key = hash((&record.lock, &record.member));
+        match self.blocked_runs.get(&key) {
+            Some(known) if known.last.token > record.token => return,
+            Some(known) if known.last.token == record.token => {
+                new.count = new.count.saturating_add(known.count);
+                new.first_at = known.first_at.min(time);
+            }
+            Some(_) | None => {}
+        }
+        self.blocked_runs.insert(key, new);
+    }
+
+    /// For each lock whose holder has blocked several runs: those of the host with the most.
+    pub(crate) fn blocked_jobs(&self) -> impl Iterator<Item = &Streak> {
+        let mut repeated = Vec::from_iter(self.blocked_runs.values().filter(|of| of.count > 1));
+        repeated.sort_by_key(|of| (of.last.token, of.count));
+        let by_lock = repeated.into_iter().map(|of| (&of.last.lock, of));
+        BTreeMap::from_iter(by_lock).into_values()
     }
 
     pub(crate) fn conditions(&self) -> impl Iterator<Item = &Record> {

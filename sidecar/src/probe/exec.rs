@@ -12,6 +12,7 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process_group, waitid};
 
 use super::Finding;
+use crate::descendants::{self, Process};
 
 /// A command that prints more is killed.
 const OUTPUT_BYTES: usize = 1024 * 1024;
@@ -21,6 +22,9 @@ const KEPT_BYTES: usize = 512;
 
 /// How often a command is checked for its exit while its output is silent.
 const POLL: Duration = Duration::from_millis(20);
+
+/// How long `sudo` has to terminate a command that this process may not signal.
+const RELAY: Duration = Duration::from_millis(500);
 
 /// The process group of the command, as long as its ID cannot have been reused.
 #[derive(Clone, Default)]
@@ -37,6 +41,10 @@ impl Group {
     fn kill(&self) {
         let mut group = self.lock();
         if let Some(leader) = group.take() {
+            // `su` and `timeout` run their command in another process group.
+            if !has_exited(leader) {
+                descendants::kill_tree(leader);
+            }
             // This fails if all of its processes have exited.
             let _ = kill_process_group(leader, Signal::KILL);
         }
@@ -91,6 +99,19 @@ fn finish(mut child: Child, output: PipeReader, group: &Group, timeout: Duration
     *group.lock() = Some(pid);
     let mut kept = Vec::new();
     let waited = wait(pid, output, &mut kept, Instant::now() + timeout);
+    let is_signalable = || {
+        descendants::list_tree(pid)
+            .iter()
+            .all(Process::is_signalable)
+    };
+    if waited.is_err() && !is_signalable() {
+        // KILL cannot be passed on, so it would orphan the processes of the other user.
+        let _ = kill_process_group(pid, Signal::TERM);
+        let deadline = Instant::now() + RELAY;
+        while !has_exited(pid) && Instant::now() < deadline {
+            std::thread::sleep(POLL);
+        }
+    }
     // Also what it left running, which would otherwise pile up with every check.
     group.kill();
     let status = child.wait();
@@ -105,6 +126,12 @@ fn finish(mut child: Child, output: PipeReader, group: &Group, timeout: Duration
     }
 }
 
+/// Does not reap the child.
+fn has_exited(child: Pid) -> bool {
+    let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
+    !matches!(waitid(WaitId::Pid(child), options), Ok(None))
+}
+
 /// Reads the output until the process has exited, without reaping it.
 fn wait(
     pid: Pid,
@@ -115,8 +142,7 @@ fn wait(
     let (mut buffer, mut total, mut is_open) = ([0; 8192], 0, true);
     let mut pause = Duration::from_millis(1);
     loop {
-        let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
-        let has_exited = !matches!(waitid(WaitId::Pid(pid), options), Ok(None));
+        let has_exited = has_exited(pid);
         let wait = Timespec::try_from(if has_exited { Duration::ZERO } else { pause }).ok();
         let mut watched = [PollFd::new(&output, PollFlags::IN)];
         if poll(&mut watched[..usize::from(is_open)], wait.as_ref()).is_ok_and(|ready| ready > 0) {
@@ -145,5 +171,27 @@ fn judge(status: ExitStatus) -> Finding {
             AppHealth::Failing,
             format!("killed by signal {}", signal.unwrap_or_default()),
         ),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_check_that_times_out_leaves_no_process_in_another_group_or_session() {
+        for wrapper in ["timeout 600", "setsid --fork --wait"] {
+            let script = format!("{wrapper} sh -c 'echo $$; exec sleep 600'; true");
+            let words = ["sh", "-c", &script].map(str::to_owned);
+            let (_, note) = smol::block_on(run(&words, &[], Duration::from_secs(2)));
+            let pid = note.strip_prefix("timed out: ").expect(&note);
+            // The command line of a zombie is empty.
+            let command = || std::fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
+            let deadline = Instant::now() + Duration::from_secs(10);
+            while !command().is_empty() {
+                assert!(Instant::now() < deadline, "it survives under {wrapper}");
+                std::thread::yield_now();
+            }
+        }
     }
 }

@@ -1,23 +1,26 @@
 //! Resolves the host names of services and checks. Each lookup has a thread of its own, and a name
-//! keeps its last addresses while the resolver is slow or fails.
+//! keeps its last addresses while the resolver is slow or fails, but not once it says that the name
+//! does not exist.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, ToSocketAddrs};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use dns_lookup::LookupErrorKind;
 use smol::Timer;
 use smol::future::or;
 use smol::lock::OnceCell;
 
+use super::denial;
 use crate::service::Host;
 
 /// How long an answer is used before the resolver is asked again.
 pub(crate) const REFRESH: Duration = Duration::from_secs(5);
 
-/// The same for a name that has never had an address.
+/// The same for a name that has no address.
 pub(crate) const RETRY: Duration = Duration::from_secs(1);
 
 /// How long a caller waits for a new answer before it takes the last one.
@@ -34,7 +37,8 @@ pub(crate) type Known = BTreeMap<String, Vec<IpAddr>>;
 #[derive(Clone)]
 struct Lookup {
     began: Instant,
-    answer: Arc<OnceCell<Vec<IpAddr>>>,
+    /// `None` if the resolver has failed.
+    answer: Arc<OnceCell<Option<Vec<IpAddr>>>>,
 }
 
 #[derive(Clone, Default)]
@@ -55,26 +59,36 @@ impl Lookup {
             answer: Arc::default(),
         };
         let (name, answer) = (name.to_owned(), Arc::clone(&lookup.answer));
-        let work = move || {
-            let found = (name, 0).to_socket_addrs().into_iter().flatten();
-            let mut found: Vec<IpAddr> = found.map(|addr| addr.ip().to_canonical()).collect();
-            // A rotated answer is no change. IPv4 comes first.
-            found.sort();
-            found.dedup();
-            found.truncate(ADDRESSES);
-            let _ = answer.set_blocking(found);
-        };
+        let work = move || _ = answer.set_blocking(look_up(&name));
         let thread = thread::Builder::new().name("muster-resolver".to_owned());
         thread.spawn(work).ok().map(|_| lookup)
     }
 }
 
+/// Blocks. The list is empty if the name has no address, and `None` if that is unknown.
+fn look_up(name: &str) -> Option<Vec<IpAddr>> {
+    let found = match dns_lookup::lookup_host(name) {
+        Ok(found) => found,
+        Err(error) => {
+            let is_denial = matches!(
+                error.kind(),
+                LookupErrorKind::NoName | LookupErrorKind::NoData
+            );
+            return (is_denial && denial::is_confirmed(name)).then(Vec::new);
+        }
+    };
+    let mut found = Vec::from_iter(found.map(|address| address.to_canonical()));
+    // A rotated answer is no change. IPv4 comes first.
+    found.sort();
+    found.dedup();
+    found.truncate(ADDRESSES);
+    Some(found)
+}
+
 impl Entry {
     fn addresses(&self) -> &[IpAddr] {
         let answer = self.lookup.as_ref().and_then(|of| of.answer.get());
-        answer
-            .filter(|found| !found.is_empty())
-            .unwrap_or(&self.earlier)
+        answer.and_then(Option::as_ref).unwrap_or(&self.earlier)
     }
 
     fn is_pending(&self) -> bool {

@@ -3,7 +3,9 @@
 use muster_client::shapes::OpenProblem;
 use muster_swim::{SeedError, UnsupportedPeer};
 
+use super::STORE_USED;
 use super::problem;
+use crate::catalog::StoreUser;
 use crate::history::{Millis, Sentence, duration};
 use crate::shapes::{CONFLICT_ADVICE, StatusReport, describe_conflict};
 
@@ -155,6 +157,20 @@ pub(crate) fn of_client_limit(limit: &str, text: String) -> OpenProblem {
     let mut sentence = Sentence::default();
     sentence.text(text);
     problem("client-limit", Some(limit), sentence, advice)
+}
+
+pub(crate) fn of_store_user((id, user): (String, StoreUser)) -> OpenProblem {
+    let advice = "Muster has neither, so the program may run with its defaults. Point it to Consul \
+                  or another store. If it needs no key, run `muster problems --dismiss ID` on this \
+                  host";
+    let mut sentence = Sentence::default();
+    sentence.text(format!(
+        "A program at {} uses Consul's KV store or sessions: it has requested {}",
+        user.program, user.path
+    ));
+    let mut problem = problem(STORE_USED, Some(&id), sentence, advice);
+    problem.since = Some(crate::shapes::rfc3339(user.since));
+    problem
 }
 
 fn of_membership(report: &StatusReport, unready: Option<&str>) -> Option<OpenProblem> {

@@ -16,16 +16,19 @@ use muster_client::shapes::{OpenProblem, OpenProblems};
 
 pub(crate) use self::agent::{
     SLOW_DISK_ADVICE, describe_membership, describe_slow_disk, of_agent, of_client_limit,
-    of_suspended_vote, of_unsupported, unsupported_advice,
+    of_store_user, of_suspended_vote, of_unsupported, unsupported_advice,
 };
 pub(crate) use self::members::{TroubledMember, describe_loss, loss_advice, of_members};
 pub(crate) use self::pages::{Pages, ProblemPage, Rank};
 pub(crate) use self::risks::{of_ineligible_standbys, of_mixed_service, of_retained_timing};
-pub(crate) use self::work::{of_condition, of_crash_loop, of_failing_app};
+pub(crate) use self::work::{of_blocked_job, of_condition, of_crash_loop, of_failing_app};
 use crate::history::Sentence;
 
 /// The type of the entry that stands for the problems that a limit has kept out of a list.
 pub(crate) const TRUNCATED: &str = "list-truncated";
+
+/// The type of the only problem that is dismissed on the agent that has it.
+pub(crate) const STORE_USED: &str = "consul-store-used";
 
 /// The most members that a problem lists.
 const MEMBERS: usize = 64;
@@ -46,7 +49,7 @@ enum Headline {
 
 /// Each type, whether it is critical, and its headline, in the order of the list.
 #[rustfmt::skip]
-const TYPES: [(&str, bool, Headline); 27] = {
+const TYPES: [(&str, bool, Headline); 29] = {
     use Headline::{Count, Instead, Otherwise};
     [
         ("address-unreachable", true, Instead("Other members cannot reach this agent")),
@@ -61,6 +64,7 @@ const TYPES: [(&str, bool, Headline); 27] = {
         ("service-down", true, Count("service", "down", false)),
         ("crash-loop", true, Count("program", "in a crash loop", false)),
         ("lock-vacant", true, Count("lock", "without a holder", false)),
+        ("runs-missed", true, Count("cron job", "blocked", false)),
         ("shards-unowned", true, Count("shard", "unowned", true)),
         ("shards-failing", true, Count("shard", "failing", true)),
         ("conflict", true, Otherwise("Cluster needs attention")),
@@ -71,6 +75,7 @@ const TYPES: [(&str, bool, Headline); 27] = {
         ("timing-retained", false, Otherwise("An absent member slows failovers")),
         ("storage-slow", false, Otherwise("This agent's disk is slow")),
         ("unsupported-release", false, Otherwise("A peer runs an unsupported release")),
+        (STORE_USED, false, Otherwise("A program needs Consul's KV store or sessions")),
         ("client-limit", false, Otherwise("A client is near a connection limit")),
         ("voting-suspended", false, Otherwise("This agent does not vote")),
         ("fault-tolerance", false, Otherwise("Fault tolerance is reduced")),

@@ -22,17 +22,18 @@ pub(crate) fn of_ineligible_standbys(lock: &str, members: &[Name]) -> OpenProble
     )
 }
 
-/// `members` has the member of each endpoint without a lock.
+/// `members` has the member of each endpoint without that lock.
 pub(crate) fn of_mixed_service(service: &str, lock: &str, members: &[Name]) -> OpenProblem {
     let mut line = Sentence::default();
     line.text("Service ")
         .name("service", Some(service))
         .text(" belongs to lock ")
         .name("lock", Some(lock))
-        .text(", but also lists endpoints without a lock, on ")
+        .text(", but also lists endpoints without that lock, on ")
         .members(&distinct(members));
     let advice = "clients that expect the leader also reach those endpoints; run them under \
-                  `muster lock`, or give them another service name";
+                  the same `muster lock`, or give them another service name. Leaders under different \
+                  locks need different tags";
     with_members(
         problem("service-mixed", Some(service), line, advice),
         members,

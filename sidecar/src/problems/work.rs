@@ -142,6 +142,19 @@ pub(crate) fn of_crash_loop(streak: &Streak) -> OpenProblem {
     problem
 }
 
+pub(crate) fn of_blocked_job(missed: &Streak) -> OpenProblem {
+    let (last, mut line) = (&missed.last, Sentence::default());
+    line.text("The cron job of ")
+        .lock(last)
+        .text(format!(" has missed {} runs", missed.count))
+        .note(last);
+    let advice = "stop the holder that `muster explain --lock NAME` shows, and limit the job's \
+                  time, as in `muster lock NAME --min-hold 30s -- timeout 1h COMMAND`";
+    let mut problem = problem("runs-missed", last.lock.as_deref(), line, advice);
+    (problem.count, problem.since) = (missed.count, Some(format_time(missed.first_at)));
+    problem
+}
+
 pub(crate) fn of_failing_app((app, mut members): (String, Vec<String>)) -> OpenProblem {
     let mut line = Sentence::default();
     line.text(format!("The app {app} is failing on "))

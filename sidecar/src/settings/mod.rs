@@ -135,10 +135,14 @@ pub struct Settings {
     pub dns_domain: String,
     /// How long DNS answers may be cached, in whole seconds.
     pub dns_ttl: Duration,
+    /// Whether DNS leaves out the endpoints that warn.
+    pub(crate) dns_only_passing: bool,
     /// The address of the listener for Consul's API, if it is enabled.
     pub consul_http: Option<SocketAddr>,
     /// The subnets whose hosts may write through Consul's API.
     pub(crate) consul_write_from: Vec<String>,
+    /// The subnets that the checks of clients may connect to.
+    pub(crate) check_subnets: Vec<String>,
     /// The number of events kept for clients that reconnect.
     pub event_buffer: usize,
     pub(crate) history: Limits,
@@ -339,6 +343,7 @@ impl Settings {
                     | "key_grace"
                     | "plaintext"
                     | "restart_grace"
+                    | "check_subnets"
                     | "service_dir"
                     | "outage_tolerance"
                     | "termination_grace"
@@ -469,6 +474,8 @@ impl Settings {
             dns_ttl: Duration::ZERO,
             consul_http: None,
             consul_write_from: Vec::new(),
+            check_subnets: Vec::new(),
+            dns_only_passing: false,
             event_buffer: 65_536,
             history: Limits::DEFAULT,
             log_level: LevelFilter::INFO,

@@ -34,6 +34,7 @@ const EXACT: &[(&str, &str)] = &[
     ("ui ui_config", "http"),
     ("dns_port", "dns"),
     ("domain alt_domain", "dns_domain"),
+    ("only_passing", "dns_only_passing"),
     ("log_json", "log_format"),
     ("non_voting_server read_replica", "non_voting"),
     ("retry_interval", "reconnect_interval"),

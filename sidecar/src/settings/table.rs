@@ -10,7 +10,7 @@ const NAME: &str = "1 to 128 bytes of printable characters, without leading or t
 /// The maximum length of a list of users or groups.
 const MAX_ACCOUNTS: usize = 1024;
 
-/// The maximum length of `http_hosts` and of `consul_write_from`.
+/// The maximum length of `http_hosts` and of the lists of subnets.
 const MAX_HOSTS: usize = 64;
 
 /// One setting: the flag `--name`, the variable `MUSTER_NAME` and the key `name` in the file.
@@ -399,6 +399,15 @@ pub static TABLE: &[Setting] = &[
         show: |s| values::human(s.dns_ttl),
     },
     Setting {
+        name: "dns_only_passing",
+        doc: "Leave endpoints whose check warns out of DNS answers",
+        value_name: "true|false",
+        form: Form::Switch,
+        allowed: Allowed::Words("true or false"),
+        take: |s, text| put(&mut s.dns_only_passing, text.parse().ok()),
+        show: |s| s.dns_only_passing.to_string(),
+    },
+    Setting {
         name: "consul_http",
         doc: "TCP address that serves the services through Consul's API, without authentication",
         value_name: "IP:PORT",
@@ -417,6 +426,16 @@ pub static TABLE: &[Setting] = &[
         form: Form::List(|s| &mut s.consul_write_from),
         allowed: Allowed::Words("up to 64 subnets or IP addresses, such as 127.0.0.0/8"),
         take: |s, text| push(&mut s.consul_write_from, MAX_HOSTS, values::subnet(text)),
+        show: |_| "none".to_owned(),
+    },
+    Setting {
+        name: "check_subnets",
+        doc: "Subnets that the checks of registered services may connect to, besides the host that \
+              has registered them",
+        value_name: "SUBNET",
+        form: Form::List(|s| &mut s.check_subnets),
+        allowed: Allowed::Words("up to 64 subnets or IP addresses, such as 172.17.0.0/16"),
+        take: |s, text| push(&mut s.check_subnets, MAX_HOSTS, values::subnet(text)),
         show: |_| "none".to_owned(),
     },
     Setting {

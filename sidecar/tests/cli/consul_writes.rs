@@ -293,3 +293,77 @@ fn a_service_that_only_warns_is_listed_and_a_drain_is_its_maintenance() {
         agent.wait_for_endpoints(&format!("a {state}, file starting"));
     }
 }
+
+#[test]
+fn a_program_that_needs_the_store_is_a_problem_until_it_is_dismissed() {
+    let dir = TestDir::new();
+    let agent = start(&dir, "127.0.0.1");
+    let address = agent.status_field("consul_http");
+    for (request, status) in [
+        ("GET /v1/kv/shop/url?token=secret", 404),
+        ("GET /v1/kv/shop/other", 404),
+        ("PUT /v1/session/create", 405),
+    ] {
+        assert_eq!(
+            send(&address, request, "User-Agent: shop/2\r\n", "").0,
+            status
+        );
+    }
+    let open = || {
+        let all = agent.client().problems().unwrap().problems.into_iter();
+        Vec::from_iter(all.filter(|problem| problem.what == "consul-store-used"))
+    };
+    let problems = open();
+    assert_eq!(problems.len(), 2, "{problems:?}");
+    let program = format!("pid {}, shop/2)", std::process::id());
+    assert!(
+        problems.iter().all(|of| of.summary.contains(&program)),
+        "{problems:?}"
+    );
+    let reader = problems
+        .iter()
+        .find(|of| of.summary.ends_with("/v1/kv/shop/url"));
+    stdout(&mut agent.ask(&["problems", "--dismiss", &reader.unwrap().id]));
+    send(
+        &address,
+        "GET /v1/kv/shop/url",
+        "User-Agent: shop/2\r\n",
+        "",
+    );
+    assert_eq!(open().len(), 1);
+
+    let (_, text) = try_put(&agent, "reload", "");
+    assert!(
+        text.contains("`muster reload`") && !text.contains("session"),
+        "{text}"
+    );
+}
+
+#[test]
+fn a_directory_of_consul_keeps_its_texts_and_its_ignored_settings_are_explained() {
+    let dir = TestDir::new();
+    let services = dir.join("consul.d");
+    fs::create_dir(&services).unwrap();
+    let text = r#"
+        dns_config { only_passing = true }
+        log_level = "info"
+        service {
+          name = "db"
+          check { name = "Primary", notes = "Ask the team", ttl = "1h" }
+        }"#;
+    fs::write(format!("{services}/consul.hcl"), text).unwrap();
+    let flags = ["--consul-http=127.0.0.1:0", "--service-dir", &services];
+    let agent = Agent::start_with(&dir, "n1", &flags);
+    agent.wait_for_endpoints("db starting");
+    let check = &get(&agent, "checks")["service:db"];
+    assert_eq!(
+        (&check["Name"], &check["Notes"]),
+        (&json!("Primary"), &json!("Ask the team"))
+    );
+    let logged = agent.running.log();
+    assert!(
+        logged.contains("answers: dns_config.only_passing (set dns_only_passing"),
+        "{logged}"
+    );
+    assert!(!logged.contains("log_level ("), "{logged}");
+}

@@ -46,6 +46,30 @@ fn a_skipped_job_names_the_holder_and_reports_no_error() {
 }
 
 #[test]
+fn runs_that_a_hung_one_blocks_are_one_incident_and_a_problem_until_it_ends() {
+    let pair = pair();
+    let problems = || json(&mut pair.muster(0, "problems --output json")).to_string();
+    let (slow, hung) = ("lock slow --min-hold 10m", "lock hung --min-hold 1ms");
+    let jobs = [slow, hung].map(|cron| pair.wrap(1, cron, SERVER));
+    jobs.iter().for_each(|job| prints(job, "runs"));
+    for member in [0, 1, 0, 1, 0] {
+        let run = |cron| pair.muster(member, &format!("{cron} -- true"));
+        assert_fails(&mut run(slow), 124, "is still held on n2");
+        assert_fails(&mut run(hung), 124, "the run counts as missed");
+    }
+    let summary = "lock hung was not started 3 times on n1 and n2: the lock has been held on n2";
+    pair.shows("history", summary);
+    let history = json(&mut pair.muster(0, "history --output json"));
+    assert!(history["incidents"][1].is_null(), "{history}");
+    pair.shows("problems", "The cron job of lock hung has missed 3 runs");
+    assert!(!problems().contains("slow"));
+    signal(jobs[1].pid(), Signal::TERM);
+    wait_for("the end of the problem", problems, || {
+        (!problems().contains("runs-missed")).then_some(())
+    });
+}
+
+#[test]
 fn an_interrupted_job_starts_again_only_with_a_positive_timeout() {
     let pair = pair();
     for (lock, sent) in [("stopped", Signal::TERM), ("killed", Signal::KILL)] {

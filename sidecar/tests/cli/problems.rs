@@ -346,6 +346,27 @@ fn old_problems_hide_no_new_one_and_a_full_list_is_incomplete() {
 }
 
 #[test]
+fn leaders_under_different_locks_in_one_service_are_a_problem_unless_their_tags_differ() {
+    let pair = Pair::new();
+    let _leaders = [
+        (0, "a --service=mixed"),
+        (1, "b --service=mixed"),
+        (0, "c --service=parts --tag=c"),
+        (1, "d --service=parts --tag=d"),
+    ]
+    .into_iter()
+    .rev()
+    .map(|(at, flags)| pair.wrap(at, &format!("lock {flags} --port=80 --check=none"), "cat"))
+    .collect::<Vec<_>>();
+    pair.shows(
+        "problems",
+        "Service mixed belongs to lock a, but also lists",
+    );
+    let shown = stdout(&mut pair.muster(0, "problems"));
+    assert!(!shown.contains("parts"), "{shown}");
+}
+
+#[test]
 fn what_would_spoil_a_failover_is_a_problem_until_it_is_fixed() {
     let pair = Pair::new();
     let seed = pair.agents[0].status_field("addr");
@@ -361,7 +382,7 @@ fn what_would_spoil_a_failover_is_a_problem_until_it_is_fixed() {
     let _standby = pair.wrap(1, "lock db --eligible=exec:test_-e_fit", "cat");
     let mut replica = pair.wrap(1, "attach --name=db --port=81 --check=none", "read line");
     for text in [
-        "also lists endpoints without a lock, on n2",
+        "also lists endpoints without that lock, on n2",
         "no standby is eligible. Its standbys are on n2",
         "laptop still slow every failover: termination_grace is 40s",
     ] {

@@ -5,6 +5,8 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::UnixStream;
+use std::os::unix::process::CommandExt;
+use std::process::Command;
 use std::time::Duration;
 
 use muster_tests::{Agent, Running, TestDir, stdout, wait_for};
@@ -179,6 +181,62 @@ fn an_attachment_needs_the_rights_to_its_name_and_to_its_service() {
         ask(WEB, &agent, "POST /v1/apps/web-1", r#"{"service":"web"}"#).0,
         200
     );
+}
+
+#[test]
+fn a_user_ends_what_it_holds_after_its_rights_were_removed() {
+    let dir = TestDir::new();
+    let agent = start(&dir, &[&format!("{DB} service:db lock:db shard:db")], &[]);
+    let open = |request: &str, field: &str| {
+        let mut exchange = Exchange::send(DB, &agent, request, "");
+        let mut line = exchange.response().1;
+        loop {
+            let value = serde_json::from_str::<Value>(&line).unwrap_or_default();
+            if let Some(found) = value.get(field) {
+                break (exchange, found.to_string().replace('"', ""));
+            }
+            line = exchange.line();
+        }
+    };
+    let _app = open("POST /v1/apps/db", "attachment");
+    let (_lock, token) = open("POST /v1/locks/db", "token");
+    let (_worker, session) = open("POST /v1/shards/db?count=1", "session");
+    write_rights(&dir, &["0 lock:x"]);
+    stdout(&mut agent.ask(&["reload"]));
+    for (request, body) in [
+        (format!("PUT /v1/locks/db/value?token={token}"), "last"),
+        (format!("POST /v1/shards/db/leave?session={session}"), ""),
+        ("DELETE /v1/apps/db".to_owned(), r#"{"status":0}"#),
+    ] {
+        let (status, text) = ask(DB, &agent, &request, body);
+        assert!(status < 300, "{request}: {text}");
+    }
+    for request in [
+        "POST /v1/apps/db".to_owned(),
+        format!("PUT /v1/locks/other/value?token={token}"),
+        format!("GET /v1/locks/other/ledger?token={token}"),
+        format!("POST /v1/locks/other/run?token={token}&min_hold=1s"),
+        format!("POST /v1/locks/other/lost?token={token}"),
+    ] {
+        let (status, text) = ask(DB, &agent, &request, "");
+        assert!([403, 409].contains(&status), "{request}: {text}");
+    }
+}
+
+#[test]
+fn a_leader_that_may_not_publish_its_service_gives_up_the_lock() {
+    let dir = TestDir::new();
+    let agent = start(&dir, &[&format!("{DB} lock:db")], &[]);
+    // The user may have no access to the build directory.
+    let program = dir.join("muster");
+    fs::copy(env!("CARGO_BIN_EXE_muster"), &program).expect("the directory is writable");
+    let mut lock = Command::new(program);
+    lock.args("lock db --port 80".split(' '));
+    lock.args(["--socket", &agent.socket, "--", "sleep", "600"]);
+    let mut lock = Running::start(lock.uid(DB).gid(DB).current_dir("/"));
+    assert!(!lock.wait().success());
+    let explained = stdout(&mut agent.ask(&["explain", "--lock", "db"]));
+    assert!(explained.contains("service:db"), "{explained}");
 }
 
 #[test]

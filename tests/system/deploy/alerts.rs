@@ -96,6 +96,7 @@ const FAULTS: [(&str, &[Series]); 21] = [
     ("ServiceDown", &[("service_down", r#"service="web""#, "1")]),
     ("CrashLoop", &[("crash_loop", r#"program="web""#, "1")]),
     ("LockVacant", &[("lock_vacant_waiters", r#"lock="db""#, "1")]),
+    ("RunsMissed", &[("lock_missed_runs", r#"lock="db""#, "2")]),
     ("StandbysIneligible", &[("lock_ineligible_standbys", r#"lock="db""#, "2")]),
     ("ServiceMixed", &[("service_mixed_endpoints", r#"service="db""#, "1")]),
     ("TimingRetained", &[("problems", r#"type="timing-retained""#, "1")]),

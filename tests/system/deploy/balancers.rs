@@ -71,14 +71,20 @@ impl Haproxy {
 
     /// The addresses of the servers that are in use.
     fn servers(&self) -> Result<BTreeSet<String>, String> {
+        // The columns are srv_addr and srv_port.
+        self.columns([4, 18])
+    }
+
+    /// Two columns of each server that is in use, joined by a colon.
+    fn columns(&self, [first, second]: [usize; 2]) -> Result<BTreeSet<String>, String> {
         let state = UnixStream::connect(&self.socket)
             .and_then(|stream| exchange(stream, "show servers state web\n"))
             .map_err(|error| format!("{error}\n{}", self.log()))?;
         let running = |line: &str| {
-            // The columns are srv_addr, srv_op_state (2 is running) and srv_port.
             let columns: Vec<&str> = line.split(' ').collect();
-            let (address, state, port) = (columns.get(4)?, columns.get(5)?, columns.get(18)?);
-            (*state == "2").then(|| format!("{address}:{port}"))
+            let (first, second) = (columns.get(first)?, columns.get(second)?);
+            // In srv_op_state, 2 is running.
+            (*columns.get(5)? == "2").then(|| format!("{first}:{second}"))
         };
         Ok(state.lines().filter_map(running).collect())
     }
@@ -158,6 +164,20 @@ fn haproxy_follows_the_srv_records() {
     );
     // The answer for a full `server-template` does not fit into a datagram.
     wait_for(site.add_endpoints(20), || haproxy.servers());
+}
+
+#[test]
+fn haproxy_gets_the_weights_of_the_endpoints() {
+    let site = Site::start();
+    for (port, weight) in [(8081, 10), (8082, 1)] {
+        let weights = format!("weights = {{ passing = {weight}, warning = 1 }}");
+        let text = format!("service = 'web'\nport = {port}\ncheck = 'none'\n{weights}\n");
+        site.write(&format!("web/web-{port}.toml"), &text);
+    }
+    muster_tests::stdout(&mut site.agents[0].ask(&["reload"]));
+    let haproxy = Haproxy::start(&site);
+    // The columns are srv_port and srv_uweight.
+    wait_for(["8081:10", "8082:1"], || haproxy.columns([18, 7]));
 }
 
 #[test]

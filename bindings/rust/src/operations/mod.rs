@@ -54,8 +54,8 @@ pub use locks::{
 };
 #[doc(hidden)]
 pub use runs::{
-    begin_run, end_run, report_lost_lock, report_lost_shards, report_missed_run,
-    report_missed_worker,
+    begin_run, end_run, report_blocked_run, report_lost_lock, report_lost_shards,
+    report_missed_run, report_missed_worker,
 };
 pub use services::{attach_service, drain, drain_locks, service, service_since, services};
 pub use shards::{shard, shard_for_key, shard_groups, shard_inbox, shard_table};
@@ -498,7 +498,21 @@ pub fn report_app(app: &str, health: &str, note: &str) -> Operation<'static, ()>
 
 /// `PUT /v1/apps/{app}/check`.
 pub fn report_check(app: &str, health: &str, note: &str) -> Operation<'static, ()> {
-    let path = path("/v1/apps/", app) + "/check";
+    report_check_to(path("/v1/apps/", app) + "/check", health, note)
+}
+
+/// The same with the address that has answered.
+#[doc(hidden)]
+pub fn report_check_at(
+    app: &str,
+    address: std::net::IpAddr,
+    (health, note): (&str, &str),
+) -> Operation<'static, ()> {
+    let path = path("/v1/apps/", app);
+    report_check_to(format!("{path}/check?address={address}"), health, note)
+}
+
+fn report_check_to(path: String, health: &str, note: &str) -> Operation<'static, ()> {
     Operation::new("PUT", path, ignore_body).with(&Health {
         health: health.to_owned().into(),
         note: note.to_owned(),

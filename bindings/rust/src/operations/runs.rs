@@ -37,20 +37,31 @@ pub fn end_run(
 
 /// `POST /v1/locks/{name}/run/missed`.
 pub fn report_missed_run(name: &str, detail: &str, passed_over: bool) -> Operation<'static, ()> {
-    missed_run(path("/v1/locks/", name), detail, passed_over)
+    missed_run(path("/v1/locks/", name), detail, passed_over, None)
+}
+
+/// The same for a run that the holder with this token has blocked.
+pub fn report_blocked_run(name: &str, detail: &str, token: u64) -> Operation<'static, ()> {
+    missed_run(path("/v1/locks/", name), detail, false, Some(token))
 }
 
 /// `POST /v1/shards/{group}/run/missed`.
 pub fn report_missed_worker(group: &str, detail: &str) -> Operation<'static, ()> {
-    missed_run(path("/v1/shards/", group), detail, false)
+    missed_run(path("/v1/shards/", group), detail, false, None)
 }
 
-fn missed_run(path: String, detail: &str, passed_over: bool) -> Operation<'static, ()> {
+fn missed_run(
+    path: String,
+    detail: &str,
+    passed_over: bool,
+    held_token: Option<u64>,
+) -> Operation<'static, ()> {
     let target = path + "/run/missed";
     let detail = detail.chars().take(200).collect();
     Operation::new("POST", target, ignore_body).with(&MissedRun {
         detail,
         passed_over,
+        held_token,
     })
 }
 

@@ -238,7 +238,7 @@ pub struct Testimony {
 pub struct Downgrade {
     /// The cluster version.
     pub cluster_version: u8,
-    /// Whether the version is kept from rising. Only an agent of release 0.6 can return `false`.
+    /// Whether the version is kept from rising.
     pub held: bool,
     /// The members that are dead or have left, sorted. Their data directories keep their format
     /// until they rejoin with this release.

@@ -152,8 +152,8 @@ pub struct Details {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "schema", schemars(transform = schema::address))]
     pub addr: Option<SocketAddr>,
-    /// The evidence for the decision (`member-dead` with cause `convicted`, and a
-    /// `member-degraded` that a coordinator of release 0.6 has decided).
+    /// The evidence for the decision (`member-dead` with cause `convicted`, and during an upgrade
+    /// also `member-degraded`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub grounds: Option<Grounds>,
     /// The view in which this member was removed (`self-removed` with cause `verdict`).

@@ -61,8 +61,7 @@ pub struct LockLine {
 pub struct ResumableLockLine {
     #[serde(flatten)]
     pub line: LockLine,
-    /// How long before `until` the holder must begin to stop, in milliseconds (`held`). Before
-    /// release 0.4 it is absent; use a third of `lease_ms`.
+    /// How long before `until` the holder must begin to stop, in milliseconds (`held`).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub grace_ms: Option<u64>,
     /// Needed to resume the lock; do not share it. With `Muster-Resume`, it is in the first `held`
@@ -236,7 +235,7 @@ pub struct LockAction {
     /// When, by the coordinator's clock. RFC 3339, UTC, milliseconds.
     #[cfg_attr(feature = "schema", schemars(transform = schema::timestamp))]
     pub time: String,
-    /// The member on which it was requested. Absent if that was before cluster version 8.
+    /// The member on which it was requested. Absent if that is not known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub member: Option<String>,
     /// The local user that requested it: a name, or else a numeric ID. Absent for a drain.

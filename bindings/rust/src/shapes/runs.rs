@@ -57,4 +57,8 @@ pub struct MissedRun {
     /// runs the job.
     #[serde(default)]
     pub passed_over: bool,
+    /// The fencing token of the holder, if the job was skipped because the lock had been held for
+    /// longer than its `--min-hold`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub held_token: Option<u64>,
 }

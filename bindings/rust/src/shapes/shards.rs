@@ -87,7 +87,7 @@ pub struct ShardLine {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lease_ms: Option<u64>,
     /// How long before `until` the worker must begin to stop, in milliseconds (`acquired`,
-    /// `renewed`). Before release 0.4 it is absent; use a third of `lease_ms`.
+    /// `renewed`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub grace_ms: Option<u64>,
     /// When the shards must have been released, in seconds of `CLOCK_BOOTTIME` (`revoke`). After
@@ -149,7 +149,7 @@ pub struct ShardGroup {
     pub reserved: u32,
     /// The number of other shards without a known owner.
     pub unowned: u32,
-    /// The number of shards in any state that are failing. Absent before release 0.4.
+    /// The number of shards in any state that are failing.
     #[serde(default)]
     pub failing: u32,
 }

@@ -31,8 +31,8 @@ pub(crate) use history::{DismissError, RunOf};
 pub(crate) use latency::Selection;
 pub(super) use services::Runs;
 pub(crate) use services::{
-    Drain, SavedServices, ServiceFailure, Serving, Write, WriteError, WriteRequest, is_local,
-    local_or_loopback,
+    Drain, SavedServices, ServiceFailure, Serving, Write, WriteError, WriteRequest,
+    address_candidates, is_local, local_or_loopback,
 };
 pub(crate) use shards::{ShardFailure, Worker};
 pub(crate) use tags::{TagState, TagStore};

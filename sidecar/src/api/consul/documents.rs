@@ -1,4 +1,4 @@
-//! Members and endpoints as the JSON documents of Consul 1.7.
+//! Members and endpoints as the JSON documents of Consul 1.8.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -223,6 +223,9 @@ pub(super) fn status(health: AppHealth) -> &'static str {
     }
 }
 
+/// Nomad places a job that has a service only on hosts with at least this version.
+const VERSION: &str = "1.8.0";
+
 /// The response of `agent/self`.
 pub(super) fn agent(me: &Identity, snapshot: &Snapshot) -> Value {
     let entry = snapshot.members.get(&me.name);
@@ -234,7 +237,7 @@ pub(super) fn agent(me: &Identity, snapshot: &Snapshot) -> Value {
             "NodeID": node_id(&me.name),
             "Revision": concat!("muster-", env!("CARGO_PKG_VERSION")),
             "Server": false,
-            "Version": "1.7.0",
+            "Version": VERSION,
         },
         "Member": entry.map(|entry| member(&me.name, entry, me)),
         "Meta": tags,
@@ -243,9 +246,10 @@ pub(super) fn agent(me: &Identity, snapshot: &Snapshot) -> Value {
 
 /// An element of `agent/members`. `consul members` prints some tags of Consul's own as columns.
 pub(super) fn member(name: &Name, entry: &MemberEntry, me: &Identity) -> Value {
+    let build = format!("{VERSION}:muster");
     let role = if entry.is_voter { "consul" } else { "node" };
     let mut tags = BTreeMap::from([
-        ("build", "1.7.0:muster"),
+        ("build", &*build),
         ("dc", me.cluster.as_str()),
         ("role", role),
         ("vsn", "2"),

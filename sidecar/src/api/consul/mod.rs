@@ -8,6 +8,7 @@ mod near;
 mod own_checks;
 mod query;
 mod routes;
+mod store_users;
 mod writes;
 
 use std::convert::Infallible;
@@ -86,6 +87,9 @@ impl Consul {
         };
         let service = service_fn(async |request: Request<Incoming>| {
             let (head, body) = request.into_parts();
+            if store_users::needs_store(head.uri.path()) && self.check_headers(&head).is_ok() {
+                store_users::record(&self.catalog.store_users, &head, caller).await;
+            }
             let is_read = matches!(head.method, Method::GET | Method::HEAD)
                 && writes::route(head.uri.path()).is_none();
             Ok::<_, Infallible>(match is_read {

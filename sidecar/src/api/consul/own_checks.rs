@@ -15,17 +15,16 @@ pub(super) fn health(one: &Instance<'_>, all: &OwnChecks) -> Value {
 
 /// A service with only Muster's usual check has the combined one, which also shows a drain.
 pub(super) fn of_service(one: &Instance<'_>, all: &OwnChecks) -> Vec<Value> {
-    let is_usual = |own: &&OwnService| match &own.checks[..] {
+    let is_usual = |own: &OwnService| match &own.checks[..] {
         [only] => only.id == one.check_id() && !matches!(only.origin, Origin::Consul(_)),
         _ => false,
     };
-    let Some(own) = all
-        .services
-        .get(&*one.endpoint.app)
-        .filter(|own| !is_usual(own))
-    else {
+    let Some(own) = all.services.get(&*one.endpoint.app) else {
         return vec![one.check()];
     };
+    if is_usual(own) {
+        return vec![described(one.check(), &own.checks[0])];
+    }
     let drain = (one.endpoint.state == EndpointState::Draining).then(|| {
         let id = format!("_service_maintenance:{}", one.endpoint.app);
         maintenance(
@@ -70,13 +69,17 @@ fn separate(one: &Instance<'_>, own: &OwnService, check: &Check) -> Value {
         .unwrap_or((default, String::new()));
     let fields = [
         ("CheckID", check.id.as_str()),
-        ("Notes", &check.notes),
         ("Status", status(health)),
         ("Output", &output),
         ("Type", kind),
     ];
-    let name = (!check.name.is_empty()).then_some(("Name", check.name.as_str()));
-    with(one.check(), fields.into_iter().chain(name))
+    described(with(one.check(), fields), check)
+}
+
+/// Adds the name and the notes that the definition has.
+fn described(document: Value, check: &Check) -> Value {
+    let fields = [("Name", &*check.name), ("Notes", &*check.notes)];
+    with(document, fields.into_iter().filter(|of| !of.1.is_empty()))
 }
 
 fn maintenance(document: Value, id: &str, of: &str, reason: &str) -> Value {

@@ -16,6 +16,7 @@ use smol::future::or;
 
 use super::query::Refusal;
 use super::routes::name;
+use super::store_users::needs_store;
 use crate::agent::{ServiceFailure, Write, WriteError, WriteRequest, is_local};
 use crate::api::request::query::parameters;
 use crate::service::{Origin, consul};
@@ -60,9 +61,9 @@ impl ConsulWrites {
         caller: IpAddr,
     ) -> Result<(), Refusal> {
         if head.method != Method::PUT {
-            return Err(not_served());
+            return Err(not_served(head.uri.path()));
         }
-        route(head.uri.path()).ok_or_else(not_served)?;
+        route(head.uri.path()).ok_or_else(|| not_served(head.uri.path()))?;
         if !self.subnets.iter().any(|subnet| subnet.contains(&caller)) {
             let text = format!(
                 "this is Muster, which serves Consul's API read-only to {caller}; to allow writes, \
@@ -103,7 +104,7 @@ pub(super) fn route(path: &str) -> Option<(&'static str, &str)> {
 }
 
 fn parse(uri: &Uri, body: &[u8], origin: impl Fn() -> Origin) -> Result<Write, Refusal> {
-    let (route, id) = route(uri.path()).ok_or_else(not_served)?;
+    let (route, id) = route(uri.path()).ok_or_else(|| not_served(uri.path()))?;
     let query = parameters(uri.query().unwrap_or_default()).map_err(Refusal::invalid)?;
     let get = |key: &str| query.iter().find(|of| of.0 == key).map(|of| of.1.as_str());
     if let Some(key) = ["ns", "partition"]
@@ -209,10 +210,24 @@ async fn read(body: Incoming) -> Result<Bytes, Refusal> {
     Ok(or(whole, late).await?.to_bytes())
 }
 
-fn not_served() -> Refusal {
-    let text = "this is Muster, which has no sessions and no KV store; its only writes are PUT to \
-                /v1/agent/service/, /v1/agent/check/ and /v1/agent/maintenance";
-    Refusal(StatusCode::METHOD_NOT_ALLOWED, text.to_owned())
+fn not_served(path: &str) -> Refusal {
+    let parts: Vec<&str> = path.split('/').skip(2).collect();
+    let why = match parts[..] {
+        _ if needs_store(path) => "has no sessions and no KV store",
+        ["agent", "reload"] => "reads its service files again on `muster reload`",
+        ["agent", "leave" | "force-leave" | "join", ..] => {
+            "changes its members with `muster join`, `muster leave` and `muster remove`"
+        }
+        ["catalog", "register" | "deregister"] => {
+            "lists only the services of its agents, so register it with an agent"
+        }
+        _ => "does not serve this request",
+    };
+    let text = format!(
+        "this is Muster, which {why}; its only writes are PUT to /v1/agent/service/, \
+         /v1/agent/check/ and /v1/agent/maintenance"
+    );
+    Refusal(StatusCode::METHOD_NOT_ALLOWED, text)
 }
 
 fn refusal(error: &WriteError, caller: IpAddr) -> Refusal {
@@ -220,7 +235,8 @@ fn refusal(error: &WriteError, caller: IpAddr) -> Refusal {
         WriteError::Service(ServiceFailure::ForeignAddress(address)) => {
             let text = format!(
                 "the HTTP or TCP check would connect to {address}, but a caller at {caller} may \
-                 check only its own host; use a TTL check, or define the service in service_dir"
+                 check only its own host; add the subnet to the setting check_subnets, use a TTL \
+                 check, or define the service in service_dir"
             );
             return Refusal(StatusCode::FORBIDDEN, text);
         }

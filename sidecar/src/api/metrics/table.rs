@@ -227,6 +227,11 @@ static TABLE: &[Metric] = &[
         |s| each("lock", s.named_problems("standbys-ineligible", MAX_NAMED))
     ),
     metric!(
+        Gauge "muster_lock_missed_runs"
+        "Runs that each cron job has missed because its lock is still held (label `lock`), from the second one on, for the first 32 by name and the 32 newest; only the coordinator reports it",
+        |s| each("lock", s.named_problems("runs-missed", MAX_NAMED))
+    ),
+    metric!(
         Gauge "muster_shard_workers"
         "Shard workers on this member",
         |s| count(s.shards.workers)
@@ -278,7 +283,7 @@ static TABLE: &[Metric] = &[
     ),
     metric!(
         Gauge "muster_service_mixed_endpoints"
-        "Listed endpoints without a lock in each service of a leader (label `service`), for the first 32 by name and the 32 newest; only the coordinator reports it",
+        "Listed endpoints without the leader's lock in each service of a leader (label `service`), for the first 32 by name and the 32 newest; only the coordinator reports it",
         |s| each("service", s.named_problems("service-mixed", MAX_NAMED))
     ),
     metric!(

@@ -2,7 +2,7 @@
 
 use hyper::header::{CACHE_CONTROL, HeaderMap, HeaderValue};
 use hyper::{Response, StatusCode};
-use muster_swim::Attachment;
+use muster_swim::{AppHealth, Attachment};
 use rustix::process::Pid;
 
 use super::handler::{Handler, RequestBody, Result, empty, json, unknown_parameter, with_type};
@@ -182,12 +182,22 @@ impl Handler {
         headers: &HeaderMap,
         body: B,
     ) -> Result<Response<ResponseBody>> {
-        if let Some((key, _)) = query.iter().find(|(key, _)| key != "id") {
-            return Err(unknown_parameter(key, "id"));
+        let (mut id, mut address) = (None, None);
+        for (key, value) in query {
+            let invalid =
+                |_| Problem::invalid(format!("`address` must be an IP address, not {value:?}"));
+            match key.as_str() {
+                "id" => id = Some(value.as_str()),
+                "address" => address = Some(value.parse().map_err(invalid)?),
+                _ => return Err(unknown_parameter(key, "id, address")),
+            }
         }
-        let id = query.last().map(|(_, id)| id.as_str());
         let finding = self.health_in(headers, body).await?;
         self.confirm_own_app(caller, app)?;
+        if let Some(address) = address.filter(|_| finding.0 != AppHealth::Failing) {
+            self.handle.confirm_address(app, address).await;
+            self.confirm_own_app(caller, app)?;
+        }
         self.handle.report_check(app, id, finding).await?;
         Ok(empty(StatusCode::NO_CONTENT))
     }

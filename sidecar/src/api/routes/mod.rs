@@ -159,7 +159,9 @@ impl Handler {
             .map_err(|error| Problem::invalid(format!("invalid query: {error}")))?;
         caller.require(class, &self.rules, &head.method)?;
         if class == Class::App {
-            if let Some((kind, position)) = endpoint.right() {
+            if let Some((kind, position)) = endpoint.right()
+                && !self.is_about_own_holding(caller, (endpoint, &head.method), &argument, &query)
+            {
                 self.require_right(caller, kind, [&argument, &second][position])
                     .await?;
             }
@@ -379,7 +381,7 @@ impl Handler {
     /// Records in the history who has done this. `member` is the one that it was done to.
     async fn record_operation(&self, caller: &Caller, operation: Operation, member: Option<&str>) {
         let user = self.user_of(caller).await;
-        self.handle.record_operation(operation, member, user);
+        self.handle.record_operation(operation, member, user).await;
     }
 
     async fn command(&self, command: Command) -> Result<Outcome> {

@@ -14,6 +14,7 @@ use super::leases::required_token;
 use super::ledgers::pick;
 use super::lock_ledgers::ledger_parameters;
 use super::runs::run_token;
+use super::shards::required_session;
 use super::succession::failover_parameters;
 use super::table::Endpoint;
 use crate::access::{Class, Peer};
@@ -66,6 +67,45 @@ impl Handler {
                     .await
             }
             _ => Ok(()),
+        }
+    }
+
+    /// Whether a request acts on what its user holds already, which takes no right. After a reload
+    /// that removes the right, a worker could otherwise not release its shards, and the clean exit
+    /// of an app would count as a loss.
+    pub(super) fn is_about_own_holding(
+        &self,
+        caller: &Caller,
+        (endpoint, method): (Endpoint, &Method),
+        name: &str,
+        query: &[(String, String)],
+    ) -> bool {
+        let Some(peer) = caller.peer() else {
+            return false;
+        };
+        match (endpoint, method) {
+            (Endpoint::App, &Method::DELETE)
+            | (Endpoint::AppHealth | Endpoint::AppCheck | Endpoint::DrainApp, _) => {
+                self.is_attached(name) && self.require_own_app(peer, name).is_ok()
+            }
+            (
+                Endpoint::LockValue
+                | Endpoint::LockLedger
+                | Endpoint::LockFailure
+                | Endpoint::LostLock
+                | Endpoint::Failover
+                | Endpoint::Run,
+                _,
+            ) => run_token(query)
+                .is_ok_and(|token| self.sessions.is_held_by(&Holding::Lock(token), peer.uid)),
+            (
+                Endpoint::ReleaseShards
+                | Endpoint::FailShards
+                | Endpoint::LeaveGroup
+                | Endpoint::LostShards,
+                _,
+            ) => required_session(query).is_ok(),
+            _ => false,
         }
     }
 

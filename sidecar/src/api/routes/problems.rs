@@ -29,6 +29,11 @@ impl Handler {
     }
 
     pub(super) async fn dismiss(&self, id: &str) -> Result<Response<ResponseBody>> {
+        if let Some((problems::STORE_USED, user)) = id.split_once('/')
+            && self.handle.catalog().store_users.dismiss(user)
+        {
+            return Ok(empty(StatusCode::NO_CONTENT));
+        }
         self.handle.dismiss(id).await.map_err(|error| {
             let kind = match error {
                 DismissError::Unknown(_) => Kind::InvalidRequest,
@@ -53,6 +58,8 @@ pub(in crate::api) fn open_problems(
     all.extend(client_limits::of_other_listeners(
         &handle.catalog().counters,
     ));
+    let store_users = handle.catalog().store_users.open();
+    all.extend(store_users.into_iter().map(problems::of_store_user));
     let has_quorum = handle.read(|node| {
         let report = status(
             node,

@@ -230,7 +230,7 @@ pub(super) fn session(text: &str) -> Result<WorkerId> {
     })
 }
 
-fn required_session(query: &[(String, String)]) -> Result<WorkerId> {
+pub(super) fn required_session(query: &[(String, String)]) -> Result<WorkerId> {
     let mut worker = None;
     for (key, value) in query {
         match key.as_str() {

@@ -21,7 +21,7 @@ const DEREGISTER: &str = "stop the app, or delete its service file and run `must
 const FEDERATION: &str = "Muster has one cluster, without federation or namespaces";
 const INSTALL: &str = "use `muster keys add FILE`, or `muster keys rotate` for all steps";
 const KEY: &str = "one key encrypts all traffic; use `muster keys generate`";
-const LOG: &str = "omit it; the agent writes its log to standard error";
+const LOG: &str = "omit it; the agent writes its log to standard output";
 const MESH: &str = "Muster has no service mesh";
 const NO_EQUIVALENT: &str = "omit it; Muster has no such option";
 const REGISTER: &str = "use `muster attach --port 8080 -- CMD`, or a file in `--service-dir`";
@@ -41,7 +41,7 @@ pub(super) const COMMANDS: Table = &[
             ("force-leave", "use `muster remove NAME`"),
             (
                 "monitor events",
-                "use `muster watch`; the agent writes its log to standard error",
+                "use `muster watch`; the agent writes its log to standard output",
             ),
             ("event", "use `muster call @all TOPIC --no-reply`"),
             ("query", "use `muster call @all TOPIC`"),

@@ -6,6 +6,9 @@ use std::io;
 use muster_client::shapes::Problem;
 use muster_client::{Attempt, Error};
 
+use super::table::printable;
+use crate::descendants::Process;
+
 /// Phrases in the API's error messages, and their command-line equivalents. A phrase must match the
 /// text in `api` exactly, and must come before any shorter phrase that it contains.
 const REPLACEMENTS: [(&str, &str); 15] = [
@@ -41,6 +44,19 @@ const REPLACEMENTS: [(&str, &str); 15] = [
 
 /// The advice for a broken connection. The client library adds it to some reasons by itself.
 const IS_IT_RUNNING: &str = "; check that the agent is running";
+
+/// How many processes a message names.
+const NAMED_PROCESSES: usize = 5;
+
+/// `nginx (pid 7), nginx (pid 8) and 3 more`.
+pub(crate) fn processes(all: &[Process]) -> String {
+    let shown = |one: &Process| format!("{} (pid {})", printable(one.name()), one.pid());
+    let named: Vec<String> = all.iter().take(NAMED_PROCESSES).map(shown).collect();
+    match all.len() - named.len() {
+        0 => named.join(", "),
+        more => format!("{} and {more} more", named.join(", ")),
+    }
+}
 
 /// Rewrites the `detail` of an API problem in terms of commands and flags.
 pub(crate) fn in_cli_terms(detail: &str) -> String {

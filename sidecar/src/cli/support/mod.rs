@@ -1,6 +1,5 @@
 //! Helpers that several commands share.
 
-pub(super) mod descendants;
 pub(super) mod handler;
 pub(super) mod moments;
 pub(super) mod own_address;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use super::types::Type;
 use super::{Draft, Timed};
-use crate::history::record::{is_of_run, is_passed_over};
+use crate::history::record::{is_blocked_run, is_of_run, is_passed_over};
 use crate::history::store::PER_SOURCE;
 use crate::history::{Kind, Millis, Run};
 
@@ -22,12 +22,27 @@ pub(super) fn find(records: &[Timed]) -> Vec<Draft<'_>> {
 
 fn of_lock<'a>(records: &[&'a Timed]) -> Vec<Draft<'a>> {
     let mut runs: BTreeMap<_, Vec<&Timed>> = BTreeMap::new();
+    let mut blocked: BTreeMap<_, Vec<&Timed>> = BTreeMap::new();
     for record in records.iter().filter(|of| !has_run_elsewhere(of, records)) {
-        runs.entry((record.token, record.id))
-            .or_default()
-            .push(record);
+        match is_blocked_run(record) {
+            true => blocked.entry(record.token).or_default().push(record),
+            false => runs
+                .entry((record.token, record.id))
+                .or_default()
+                .push(record),
+        }
     }
-    runs.values().filter_map(|own| of_run(own)).collect()
+    let runs = runs.values().filter_map(|own| of_run(own));
+    runs.chain(blocked.into_values().map(of_blocked)).collect()
+}
+
+/// All runs that one holder has blocked are one incident.
+fn of_blocked(own: Vec<&Timed>) -> Draft<'_> {
+    Draft {
+        end: own.last().map(|last| last.at),
+        own,
+        ..Draft::new(Type::RunMissed)
+    }
 }
 
 fn has_run_elsewhere(record: &Timed, all: &[&Timed]) -> bool {

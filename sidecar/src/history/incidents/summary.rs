@@ -253,6 +253,21 @@ impl Sentence {
         }
     }
 
+    /// Each host reports each run, so the host with the most reports has their number.
+    fn blocked_runs(&mut self, draft: &Draft<'_>) -> &mut Sentence {
+        let members = draft.members();
+        let reports = |member: &&str| {
+            let own = draft.own.iter().filter(|of| of.member == *member);
+            own.map(|of| of.count()).fold(0, u64::saturating_add)
+        };
+        self.text("the job of ").lock(draft.first());
+        match members.iter().map(reports).max() {
+            Some(count @ 2..) => self.text(format!(" was not started {count} times on ")),
+            Some(_) | None => self.text(" was not started on "),
+        };
+        self.members(&members).note(draft.last())
+    }
+
     fn failed_check(&mut self, draft: &Draft<'_>) -> &mut Sentence {
         self.app(app_of(draft)).text(match draft.first().cause {
             Some(Cause::Starting) => " did not become ready on ",
@@ -358,6 +373,7 @@ fn describe_into(line: &mut Sentence, draft: &Draft<'_>) {
             .name("group", first.group.as_deref())
             .text(" kept failing")
             .text(resolution()),
+        Type::RunMissed if draft.own.len() > 1 => line.blocked_runs(draft),
         Type::Run | Type::RunInterrupted | Type::RunMissed => line.run(first),
         Type::Action(Action::Paused) => (line.lock(first).text(" was paused for "))
             .text(duration(first.pause_ms.unwrap_or_default()))

@@ -377,6 +377,11 @@ impl Node {
             .is_in_use(name, now)
     }
 
+    /// On the coordinator, the fencing token of a lock's holder.
+    pub fn lock_token(&self, name: &Name) -> Option<Token> {
+        self.features.get::<Locks>().coordinator.token(name)
+    }
+
     /// The held locks as the [watch](Node::watch_locks) knows them, once it has its initial state.
     pub fn watched_locks(&self) -> Option<impl Iterator<Item = crate::LockChange>> {
         self.features.get::<Locks>().watcher.watched()

@@ -39,6 +39,7 @@ def main() -> int:
         "filters": filters.run,
         "programs": programs.run,
         "py-consul": programs.run_py_consul,
+        "nomad": programs.run_nomad_job,
         "spring": spring.run,
         "callers": callers.run,
         "names": names.run,

@@ -3,7 +3,7 @@
 import json
 
 from testbed.http import Response, Server
-from testbed.network import Host, Network
+from testbed.network import SUBNET, Host, Network
 from testbed.report import check
 from testbed.wait import eventually
 
@@ -101,6 +101,16 @@ class Callers:
         eventually(lambda: self.site.count("/own") >= runs + 3, "three runs of the checks")
         self.await_state(self.forbidden, "critical")
 
+    def check_subnets(self) -> None:
+        """The subnet also has the agent's address, which a remote caller still cannot reach."""
+        self.host.write("muster.toml", f'check_subnets = ["{SUBNET}.0/24"]')
+        self.host.run(*self.cluster.members[self.host].command("reload"))
+        self.expect_success(self.register("remote", http_check(self.bystander.address)))
+        service = {"Name": "near", "Check": http_check(self.bystander.address) | {"CheckID": "near"}}
+        self.cluster.put(self.host, "service/register", service)
+        self.await_state({"remote", "near"}, "passing")
+        self.expect_refusal("the agent's address", self.register("refused", http_check(self.host.address)))
+
 
 def run(network: Network) -> None:
     with network.hosts("callers", 3) as hosts:
@@ -123,3 +133,4 @@ def run(network: Network) -> None:
                 check(False, f"callers: a remote caller's check has reached {request.headers['Host']}")
             callers.cluster.put(hosts[0], "service/register", {"Name": "local", "Check": http_check("agent.test")})
             eventually(lambda: local.requests, "the same check from a local caller")
+            callers.check_subnets()

@@ -90,6 +90,13 @@ def from_consul(hosts: list[Host]) -> None:
     fleet.await_everywhere("orders", hosts)
     eventually(lambda: hosts[0].run(*shell(hosts[0], "diff ")) == "", "equal catalogs", interval=0.5, retry_on=Failure)
 
+    log("moving: maintenance")
+    for switch, providers in ("-enable", hosts[1:]), ("-disable", hosts):
+        hosts[0].run("consul", "maint", switch)
+        hosts[0].run(hosts[0].folder / "copy-services")
+        fleet.await_everywhere("files", providers)
+        eventually(lambda: hosts[1].run(*shell(hosts[1], "diff ")) == "", "equal catalogs", retry_on=Failure)
+
     log("moving: one host, and back")
     first = hosts[-1]
     fleet.swap(first, agents[first], '"ports"')
@@ -101,12 +108,20 @@ def from_consul(hosts: list[Host]) -> None:
     fleet.swap(first, agents[first], "rm /etc/")
 
     log("moving: all hosts")
+    register = ["consul", "services", "register", "-name=once", "-port=9100"]
+    first.run(*register)
     for host in reversed(hosts):
         fleet.swap(host, agents[host], '"ports"')
+    remaining = first.run(*shell(first, "only in Consul"))
+    check(remaining.strip() == "only in Consul: once, ID once, port 9100", f"moving: the last step prints {remaining}")
+    first.run(*register)
+    first.run(first.folder / "copy-services")
+    check(not first.run(*shell(first, "only in Consul")), "moving: a copy remains after the registration")
     for host in reversed(hosts):
         terminate(fleet.agents[host])
     for service in "files", "orders":
         fleet.await_everywhere(service, hosts)
+    fleet.await_everywhere("once", [first])
     endpoints = agents[first].api.get("/v1/services/orders?all=true")["endpoints"]
     check(len(endpoints) == len(hosts), f"moving: copies remain: {endpoints}")
 
@@ -114,7 +129,8 @@ def from_consul(hosts: list[Host]) -> None:
 def from_serf(hosts: list[Host]) -> None:
     """The same handler must get the same input from both systems."""
     key, (first, leaving, failing) = new_key(), hosts
-    script = f'sed "s/^/$SERF_EVENT /" >>"{first.folder}/${{MUSTER_EVENT_TYPE:+new-}}input"'
+    variables = "$SERF_SELF_NAME $SERF_SELF_ROLE $SERF_TAG_ROLE $SERF_EVENT"
+    script = f'sed "s/^/{variables} /" >>"{first.folder}/${{MUSTER_EVENT_TYPE:+new-}}input"'
     handler = first.write("handler", f"#!/bin/sh\n{script}\n")
     for path in handler, first.write("serf-handler", block(first, "SERF_EVENT")):
         path.chmod(0o700)
@@ -129,7 +145,7 @@ def from_serf(hosts: list[Host]) -> None:
     wanted: list[str] = []
 
     def expect(event: str, *subjects: Host) -> None:
-        wanted.extend(f"{event} {host.name}\t{host.address}\tweb\trole=web" for host in subjects)
+        wanted.extend(f"{first.name} web web {event} {host.name}\t{host.address}\tweb\trole=web" for host in subjects)
         for path in first.folder / "input", first.folder / "new-input":
             path.touch()
             eventually(lambda: sorted(path.read_text().splitlines()) == sorted(wanted), f"{event} in {path}")

@@ -40,6 +40,20 @@ class Names:
         self.site.status = 200
         self.await_listed("web", self.host.address)
 
+    def check_several_addresses(self, working: str) -> None:
+        """Nothing answers at the first address, and the second refuses. Then the name is deleted."""
+        self.resolver.addresses["several.test"] = ["10.77.0.77", self.observer.address, working]
+        definition = {"name": "in-file", "host": "several.test", "port": 8080, "check": {"http": "/"}}
+        self.cluster.register(self.host, [definition])
+        flags = ["--name=wrapped", "--host=several.test", "--port=8080"]
+        self.host.launchers["wrapped"] = self.host.launchers["agent"]
+        self.host.start("wrapped", *self.cluster.members[self.host].command("attach", *flags, "--", "sleep", "600"))
+        for name in "in-file", "wrapped":
+            self.await_listed(name, working)
+        del self.resolver.addresses["several.test"]
+        for name in "in-file", "wrapped":
+            self.await_listed(name)
+
     def run(self) -> None:
         resolver, address = self.resolver, self.host.address
         self.register("web", "web.test")
@@ -66,6 +80,8 @@ class Names:
         resolver.mode = "answering"
         for name in "web", "new-0", "unchecked":
             self.await_listed(name, moved)
+
+        self.check_several_addresses(moved)
 
         # A lookup delays neither the exit of the agent nor its start.
         resolver.mode = "silent"

@@ -41,6 +41,43 @@ service {
 }
 """
 
+JOB = """
+job "shop" {
+  update {
+    min_healthy_time = "1s"
+  }
+  group "shop" {
+    network {
+      port "http" {
+        static = 8080
+      }
+    }
+    service {
+      name = "shop"
+      port = "http"
+      check {
+        type     = "http"
+        path     = "/healthz"
+        interval = "1s"
+        timeout  = "1s"
+      }
+    }
+    task "server" {
+      driver = "raw_exec"
+      config {
+        command = %s
+        args    = %s
+      }
+      template {
+        data        = "{{ range service `shop` }}{{ .Address }}:{{ .Port }}{{ end }}"
+        destination = "local/peers"
+        change_mode = "noop"
+      }
+    }
+  }
+}
+"""
+
 
 class Programs:
     def __init__(self, cluster: Cluster) -> None:
@@ -141,6 +178,40 @@ class Programs:
         self.expect_no_complaints("nomad")
         terminate(process, signal.SIGINT)
         cluster.await_states(self.observer, "nomad", [])
+
+
+def run_nomad_job(network: Network) -> None:
+    """A Nomad client runs a job whose service has a check, and whose template lists that service."""
+    with network.hosts("nomad-job", 2) as hosts:
+        cluster, (observer, host) = Muster(hosts), hosts
+        # The client must find neither the sockets nor the control groups of this machine.
+        masks = 'mount -t tmpfs none /run && mount -t tmpfs none /sys/fs/cgroup && exec "$@"'
+        host.launchers["nomad"] = ["unshare", "--mount", "sh", "-c", masks, "sh"]
+        # As root, it would refuse to start without control groups.
+        host.launchers["nomad"] += ["unshare", "--map-user=1000", "--map-group=1000"]
+        options = {"driver.allowlist": "raw_exec", "fingerprint.denylist": "env_aws,env_gce,env_azure,env_digitalocean"}
+        settings = {
+            "data_dir": f"{host.folder}/nomad",
+            "advertise": dict.fromkeys(["http", "rpc", "serf"], host.address),
+            "disable_update_check": True,
+            "server": {"enabled": True, "bootstrap_expect": 1},
+            "client": {"enabled": True, "options": options, "network_interface": "eth0", "cpu_total_compute": 1000},
+            "plugin": {"raw_exec": {"config": {"enabled": True}}},
+        }
+        host.start("nomad", "nomad", "agent", f"-config={host.write('nomad.json', json.dumps(settings))}")
+        cluster.await_states(observer, "nomad", ["passing"] * 3)
+        program, *arguments = Endpoint(host).command()
+        job = host.write("shop.hcl", JOB % (json.dumps(program), json.dumps(arguments)))
+        # This returns when the deployment has succeeded, which takes a passing check.
+        output_of(*host.enter, "nomad", "job", "run", job, timeout=180)
+        cluster.await_listed([Endpoint(host, service="shop")], observer)
+
+        def rendered() -> list[str]:
+            return [path.read_text() for path in host.folder.glob("nomad/alloc/*/server/local/peers")]
+
+        eventually(lambda: rendered() == [f"{host.address}:8080"], lambda: f"the template, which is {rendered()}", 60)
+        output_of(*host.enter, "nomad", "job", "stop", "shop", timeout=180)
+        cluster.await_states(observer, "shop", [])
 
 
 PROGRAMS = {

@@ -111,6 +111,9 @@ def describe(cluster: Cluster, reply: Reply) -> dict[str, Any]:
                 # The serial number is a time.
                 words[2] = "SERIAL"
             name = "TARGET" if record.name in targets else record.name
+            # Muster's owner is below the domain, for resolvers that forward only a part of that.
+            if (title, record.type) == ("authority", "SOA") and name.endswith(f".{cluster.domain}."):
+                name = f"{cluster.domain}."
             groups.setdefault(record.type, []).append(" ".join([name, str(record.ttl), *words]))
         document[title] = {kind: sorted(lines) for kind, lines in groups.items()}
     if targets:

@@ -26,7 +26,9 @@ class Story:
         self.endpoints = [Endpoint(host) for host in cluster.hosts[1:4]]
         for endpoint in self.endpoints:
             cluster.start_backend(endpoint)
-        configuration = code_block("server-template").replace(".service.muster", f".service.{cluster.domain}")
+        configuration = code_block("server-template")
+        if not isinstance(cluster, Muster):
+            configuration = configuration.replace(".haproxy.muster", f".{cluster.domain}")
         # Retries hide requests that were sent to a dead backend. The second proxy reveals them.
         strict = re.sub(r"\bretries \d+", "retries 0", configuration)
         for host, text in [(self.proxy, configuration), (self.strict_proxy, strict)]:

@@ -86,10 +86,12 @@
 {{- end }}
 {{- end -}}
 
-{{- /* Whether the operator has set app_rights. */ -}}
+{{- /* Whether the operator has set app_rights, or has added apps that the default rights would leave out. */ -}}
 {{- define "muster.hasRights" -}}
-{{- if hasKey (.Values.settings | default dict) "app_rights" }}true{{ end -}}
-{{- range .Values.extraEnv }}{{ if eq (toString .name) "MUSTER_APP_RIGHTS" }}true{{ end }}{{ end -}}
+{{- range $key := list "app_rights" "app_users" "app_groups" -}}
+{{- if hasKey ($.Values.settings | default dict) $key }}true{{ end -}}
+{{- range $.Values.extraEnv }}{{ if eq (toString .name) (printf "MUSTER_%s" (upper $key)) }}true{{ end }}{{ end -}}
+{{- end -}}
 {{- end -}}
 
 {{- define "muster.agent" -}}

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant, SystemTime};
 
 use muster_client::shapes::OpenProblem;
-use muster_swim::{AppHealth, AppState, CatalogState, Endpoint, Node, State, Time};
+use muster_swim::{AppHealth, AppState, CatalogState, Endpoint, Name, Node, State, Time};
 
 use super::exchange::{Answer, Need, ROOM};
 use super::risks::Risks;
@@ -318,7 +318,7 @@ impl Handle {
         }
         if record.lock.is_some() {
             let is_in_use = |name| self.read(|node| node.is_lock_in_use(&name, self.clock().now()));
-            return match muster_swim::Name::new(name).is_ok_and(is_in_use) {
+            return match Name::new(name).is_ok_and(is_in_use) {
                 true => Some(Cause::Recovered),
                 false => is_settled.then_some(Cause::Withdrawn),
             };
@@ -387,11 +387,18 @@ impl Handle {
         let loops = loops
             .filter(|of| of.last.group.is_none())
             .map(problems::of_crash_loop);
+        let is_still_held = |blocked: &Record| {
+            let lock = blocked.lock.as_deref().and_then(|of| Name::new(of).ok());
+            let token = lock.and_then(|lock| self.read(|node| node.lock_token(&lock)));
+            token.map(|token| token.0) == blocked.token
+        };
+        let jobs = troubles.blocked_jobs().filter(|of| is_still_held(&of.last));
         // An unrecorded condition is lost with its signs, although it has not ended.
         let truncation = (open.len() >= MOST).then(problems::of_truncation);
         let risks = state.risks.problems().cloned();
         conditions
             .chain(loops)
+            .chain(jobs.map(problems::of_blocked_job))
             .chain(risks)
             .chain(truncation)
             .collect()

@@ -105,7 +105,11 @@ impl Handle {
             RunOf::Group(name) => record.group = Some(name.to_string()),
         }
         record.user = user;
-        record.cause = missed.passed_over.then_some(Cause::PassedOver);
+        record.token = missed.held_token.filter(|_| record.lock.is_some());
+        record.cause = match record.token {
+            Some(_) => Some(Cause::LockHeld),
+            None => missed.passed_over.then_some(Cause::PassedOver),
+        };
         let shortened = Failure::new(FailureKind::Error, &missed.detail).detail;
         record.note = Some(shortened).filter(|note| !note.is_empty());
         // The loop then sends it to the voters.

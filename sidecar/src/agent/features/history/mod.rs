@@ -59,8 +59,9 @@ impl Handle {
         }
     }
 
-    /// Records what a user of this host has done, to `member` or else to the whole cluster.
-    pub(crate) fn record_operation(
+    /// Records what a user of this host has done, to `member` or else to the whole cluster. Waits
+    /// a moment for the coordinator's receipt, because this agent may be stopped next.
+    pub(crate) async fn record_operation(
         &self,
         operation: Operation,
         member: Option<&str>,
@@ -73,6 +74,7 @@ impl Handle {
             (record.member, record.by) = (member.to_owned(), Some(me.to_string()));
         }
         self.recorder().add(&record);
+        self.exchange(Need::Receipt).await;
     }
 
     pub(crate) async fn stop_history(&self) {

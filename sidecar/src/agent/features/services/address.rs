@@ -1,4 +1,5 @@
-//! Keeps the address of a service equal to that of its host name.
+//! Keeps the address of a service equal to one of its host name's: the last one at which its
+//! check has passed.
 
 use std::net::IpAddr;
 
@@ -6,6 +7,7 @@ use muster_swim::{AppHealth, CheckResult, Node, Thresholds};
 use smol::Timer;
 
 use super::reporter::{Reporter, result_of};
+use crate::agent::handle::Handle;
 use crate::probe::resolver;
 use crate::service::Host;
 
@@ -23,7 +25,7 @@ pub(super) async fn run(to: Reporter, host: Host) -> Option<()> {
     loop {
         let (result, pause) = match resolver::addresses(&host).await {
             Ok(found) => {
-                publish(&to, &host, found).await?;
+                publish(&to.handle, &to.app, &host, found).await?;
                 (CheckResult::Passed, resolver::REFRESH)
             }
             Err(note) => (result_of((AppHealth::Failing, note)).1, resolver::RETRY),
@@ -33,38 +35,52 @@ pub(super) async fn run(to: Reporter, host: Host) -> Option<()> {
     }
 }
 
-async fn publish(to: &Reporter, host: &Host, found: Vec<IpAddr>) -> Option<()> {
-    let (app, host) = (to.app.clone(), host.clone());
+impl Handle {
+    /// Publishes the address at which a check of the app's host name has passed.
+    pub(crate) async fn confirm_address(&self, app: &str, address: IpAddr) -> Option<()> {
+        let service = self.read(|node| node.registration(app))?.service;
+        let host = Host::parse(service.details.host.as_deref()?)?;
+        let is_new = service.address != Some(address) && is_usable(&host, address);
+        // A client that runs the check may have another resolver, or may not tell the truth.
+        (is_new && resolver::addresses(&host).await.ok()?.contains(&address)).then_some(())?;
+        publish(self, app, &host, vec![address]).await
+    }
+}
+
+async fn publish(handle: &Handle, app: &str, host: &Host, found: Vec<IpAddr>) -> Option<()> {
+    let (app, host) = (app.to_owned(), host.clone());
     let update = move |node: &mut Node, now| {
         let Some(mut registration) = node.registration(&app) else {
             return Ok(());
         };
         let service = &mut registration.service;
-        let address = choose(&host, &found, service.address, node.identity().addr.ip());
+        let address = candidates(&host, &found, service.address, node.identity().addr.ip());
+        let address = address.first().copied();
         let is_same_name = service.details.host.as_deref().and_then(Host::parse) == Some(host);
         match std::mem::replace(&mut service.address, address) != address && is_same_name {
             true => node.update_service(&app, &registration, now),
             false => Ok(()),
         }
     };
-    to.handle.save_recent();
-    to.handle.change_service(update).await.ok()
+    handle.save_recent();
+    handle.change_service(update).await.ok()
 }
 
-/// `None` stands for the member's address. Many hosts resolve their own name to a loopback address,
-/// which is of no use to others.
-fn choose(
+/// Many hosts resolve their own name to a loopback address, which is of no use to others.
+fn is_usable(host: &Host, ip: IpAddr) -> bool {
+    !ip.is_unspecified()
+        && !ip.is_multicast()
+        && ip.is_loopback() == matches!(host, Host::Loopback(_))
+        && !matches!(ip, IpAddr::V6(ip) if ip.is_unicast_link_local())
+}
+
+/// The addresses that can be published, best first. Without any, the member's address is.
+pub(crate) fn candidates(
     host: &Host,
     found: &[IpAddr],
     current: Option<IpAddr>,
     member: IpAddr,
-) -> Option<IpAddr> {
-    let is_usable = |ip: &IpAddr| {
-        !ip.is_unspecified()
-            && !ip.is_multicast()
-            && ip.is_loopback() == matches!(host, Host::Loopback(_))
-            && !matches!(ip, IpAddr::V6(ip) if ip.is_unicast_link_local())
-    };
+) -> Vec<IpAddr> {
     let rank = |ip: &IpAddr| {
         (
             Some(*ip) != current,
@@ -72,7 +88,9 @@ fn choose(
             ip.is_ipv4() != member.is_ipv4(),
         )
     };
-    found.iter().copied().filter(is_usable).min_by_key(rank)
+    let mut usable = Vec::from_iter(found.iter().copied().filter(|ip| is_usable(host, *ip)));
+    usable.sort_by_key(rank);
+    usable
 }
 
 #[cfg(test)]
@@ -89,13 +107,13 @@ mod tests {
             ("localhost", "127.0.0.1 ::1", "", "127.0.0.1"),
         ] {
             let found: Vec<IpAddr> = found.split(' ').map(|ip| ip.parse().unwrap()).collect();
-            let chosen = choose(
+            let chosen = candidates(
                 &Host::parse(host).unwrap(),
                 &found,
                 current.parse().ok(),
                 [10, 0, 0, 2].into(),
             );
-            assert_eq!(chosen, expected.parse().ok(), "{found:?}");
+            assert_eq!(chosen.first().copied(), expected.parse().ok(), "{found:?}");
         }
     }
 }

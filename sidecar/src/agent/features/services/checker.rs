@@ -12,7 +12,7 @@ use smol::channel::Receiver;
 use smol::future::{or, pending};
 
 use super::super::apps::fit_note;
-use super::plan::Plan;
+use super::plan::{CheckRoute, Plan};
 use super::reporter::{Report, Reporter, result_of};
 use crate::agent::blocking;
 use crate::agent::process_watch::ProcessWatch;
@@ -117,10 +117,16 @@ impl Checker {
                 },
             };
             let (health, result) = match unwatched {
-                None => result_of(
-                    probe::run_within(&plan.check, &plan.host, &[], &|ip| plan.may_connect(ip))
-                        .await,
-                ),
+                None => {
+                    let route = CheckRoute { plan, to: &self.to };
+                    let (finding, address) =
+                        probe::run_within(&plan.check, &plan.host, &[], &route).await;
+                    let has_passed = finding.0 != AppHealth::Failing;
+                    if let Some(address) = address.filter(|_| has_passed && plan.chooses_address) {
+                        self.to.handle.confirm_address(&self.to.app, address).await;
+                    }
+                    result_of(finding)
+                }
                 Some(path) => match watch_process(path).await {
                     Ok(watch) => return Step::Watching(watch),
                     Err(why) => (

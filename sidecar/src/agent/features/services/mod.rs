@@ -34,6 +34,7 @@ use muster_swim::{
 use smol::Task;
 use smol::channel::Sender;
 
+pub(crate) use self::address::candidates as address_candidates;
 use self::checks::Checks;
 use self::configured::Configured;
 pub(crate) use self::drain::Drain;
@@ -81,8 +82,8 @@ pub(crate) enum ServiceFailure {
     // The wrappers of release 0.5 recognize it by the words after the address.
     #[error(
         "the check would connect to {0}, which is not an address of this host; let `muster attach` \
-         run it, report its results with `check.reported`, or define the service in the agent's \
-         configuration"
+         run it, report its results with `check.reported`, add its subnet to the setting \
+         `check_subnets`, or define the service in the agent's configuration"
     )]
     ForeignAddress(IpAddr),
     #[error("{0:?} has no such check; attach it with `check.reported` or `check.ttl`")]
@@ -136,6 +137,8 @@ enum Start {
 /// The state of this feature.
 #[derive(Default)]
 struct Services {
+    /// Where the checks of clients may connect, besides their own host.
+    check_subnets: Vec<ipnet::IpNet>,
     /// What the shared catalog has.
     state: CatalogState,
     members: Members,
@@ -221,6 +224,8 @@ impl Handle {
     /// Applies the services and the grace period of the settings.
     pub(in crate::agent) fn configure_services(&self, settings: &Settings) {
         let mut services = self.feature::<Services>();
+        let subnets = settings.check_subnets.iter();
+        services.check_subnets = subnets.filter_map(|text| text.parse().ok()).collect();
         let grace = settings.restart_grace;
         let own_grace = if services.is_embedded {
             Duration::ZERO

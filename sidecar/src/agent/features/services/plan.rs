@@ -7,10 +7,11 @@ use std::time::{Duration, Instant};
 use smol::Timer;
 use smol::future::or;
 
-use super::ServiceFailure;
+use super::reporter::Reporter;
+use super::{ServiceFailure, Services, address};
 use crate::agent::handle::Handle;
 use crate::agent::sockets::own_addresses;
-use crate::probe::resolver;
+use crate::probe::{self, resolver};
 use crate::service::{Check, Host, Origin, ServiceSpec};
 
 /// How long a registration waits for the resolver, so that it can be refused with a reason.
@@ -25,13 +26,47 @@ pub(super) struct Plan {
     pub(super) pid_file: Option<PathBuf>,
     /// Where clients connect. If that changes, the node forgets the results.
     pub(super) endpoint: (Option<String>, Option<IpAddr>, u16),
+    /// Whether the endpoint is published at the address where this check passes. Two checks that
+    /// pass at different addresses would move it back and forth, so only one does.
+    pub(super) chooses_address: bool,
+}
+
+/// The addresses of one run of a check.
+pub(super) struct CheckRoute<'a> {
+    pub(super) plan: &'a Plan,
+    pub(super) to: &'a Reporter,
 }
 
 impl Plan {
+    /// Whether it connects to the host name that the endpoint is published with.
+    fn checks_own_name(&self) -> bool {
+        let name = self.endpoint.0.as_deref().and_then(Host::parse);
+        self.check.connects() && name.as_ref() == Some(&self.host)
+    }
+}
+
+impl probe::Route for CheckRoute<'_> {
     /// An address that was this host's at the registration may have floated away since.
-    pub(super) fn may_connect(&self, address: IpAddr) -> bool {
-        self.check.origin == Origin::Api && self.host == Host::Ip(address)
-            || permits(self.check.origin, address)
+    fn permits(&self, address: IpAddr) -> bool {
+        let origin = self.plan.check.origin;
+        origin == Origin::Api && self.plan.host == Host::Ip(address)
+            || self.to.handle.permits(origin, address)
+    }
+
+    fn arrange(&self, found: Vec<IpAddr>) -> Vec<IpAddr> {
+        if !self.plan.checks_own_name() {
+            return found;
+        }
+        self.to.handle.read(|node| {
+            let current = node.registration(&self.to.app);
+            let current = current.and_then(|registration| registration.service.address);
+            let member = node.identity().addr.ip();
+            let usable = address::candidates(&self.plan.host, &found, current, member);
+            match usable.is_empty() {
+                true => vec![local_or_loopback(member)],
+                false => usable,
+            }
+        })
     }
 }
 
@@ -44,10 +79,16 @@ impl Handle {
             host: self.checked_host(check, spec.host()),
             pid_file: pid_file.take_if(|_| check.ttl().is_none()),
             endpoint: (service.details.host.clone(), service.address, service.port),
+            chooses_address: false,
         });
-        plans
+        let mut plans: Vec<Plan> = plans
             .filter(|plan| plan.check.probe.is_some() || plan.pid_file.is_some())
-            .collect()
+            .collect();
+        let of_name = plans.iter_mut().filter(|plan| plan.checks_own_name());
+        if let Some(plan) = of_name.min_by_key(|plan| plan.check.port != service.port) {
+            plan.chooses_address = true;
+        }
+        plans
     }
 
     /// Refuses a check that is known to lead to another host than its client's. Each run tests
@@ -68,7 +109,8 @@ impl Handle {
                 None
             };
             let found = or(async { resolver::addresses(&host).await.ok() }, late).await;
-            if let Some(all) = found.filter(|all| !all.iter().any(|ip| permits(check.origin, *ip)))
+            if let Some(all) =
+                found.filter(|all| !all.iter().any(|ip| self.permits(check.origin, *ip)))
             {
                 return Err(ServiceFailure::ForeignAddress(all[0]));
             }
@@ -86,13 +128,22 @@ impl Handle {
             .filter(|given| *given != Host::Ip(member));
         given.unwrap_or_else(|| Host::Ip(local_or_loopback(member)))
     }
-}
 
-fn permits(origin: Origin, address: IpAddr) -> bool {
-    match origin {
-        Origin::File => true,
-        Origin::Api | Origin::Consul(None) => is_local(address),
-        Origin::Consul(Some(caller)) => address == caller && !is_local(address),
+    /// A remote caller never reaches a server that listens only for this host.
+    fn permits(&self, origin: Origin, address: IpAddr) -> bool {
+        let is_listed = || {
+            let subnets = &self.feature::<Services>().check_subnets;
+            subnets.iter().any(|subnet| subnet.contains(&address))
+        };
+        match origin {
+            Origin::File => true,
+            Origin::Api | Origin::Consul(None) => is_local(address) || is_listed(),
+            Origin::Consul(Some(caller)) => {
+                (address == caller || is_listed())
+                    && !is_local(address)
+                    && !address.is_unspecified()
+            }
+        }
     }
 }
 

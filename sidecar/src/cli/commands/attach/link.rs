@@ -30,6 +30,8 @@ pub(crate) struct Link {
     pause: Duration,
     /// The last error from the agent, so that a repeated error is printed only once.
     refused: Option<String>,
+    /// Whether that error says that this user may not attach the app.
+    is_forbidden: bool,
 }
 
 impl Link {
@@ -49,6 +51,7 @@ impl Link {
             state: AttachmentState::Attached,
             pause: Duration::ZERO,
             refused: None,
+            is_forbidden: false,
         }
     }
 
@@ -98,6 +101,11 @@ impl Link {
                 self.await_attempt().await;
             }
         }
+    }
+
+    /// Why this user may not attach the app, if the last attempt has shown that.
+    pub(crate) fn prohibition(&self) -> Option<&str> {
+        self.refused.as_deref().filter(|_| self.is_forbidden)
     }
 
     /// Waits until there is an [attachment](Link::attachment).
@@ -157,6 +165,7 @@ impl Link {
             Err(error) if error.is_transient() => {}
             Err(error) => {
                 let text = messages::describe(&error);
+                self.is_forbidden = error.is_problem("not-allowed");
                 if self.refused.as_ref() != Some(&text) {
                     notice!("{text}; trying again");
                     self.refused = Some(text);

@@ -1,16 +1,17 @@
 //! Runs an endpoint's check in the wrapper where the agent cannot: the agent connects only to its
 //! own host, and reads no file of a client. It still judges the results.
 
+use std::cell::Cell;
 use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use muster_client::shapes::{self, HEALTHS, Registration};
-use muster_client::{AsyncAttached, AsyncClient, Error};
+use muster_client::{AsyncAttached, AsyncClient, Error, operations};
 use muster_swim::AppHealth;
 use smol::Timer;
 
-use crate::agent::local_or_loopback;
+use crate::agent::{address_candidates, local_or_loopback};
 use crate::probe::{self, FIRST_PAUSE, Finding};
 use crate::service::{Check, Host, Origin, ServiceSpec};
 
@@ -29,6 +30,25 @@ pub(crate) struct OwnCheck {
     check: Check,
     /// Where the server may be, in the order of the attempts.
     hosts: Vec<Host>,
+    /// Set if the check connects to the host name that the endpoint is published with.
+    name: Option<PublishedName>,
+}
+
+struct PublishedName {
+    host: Host,
+    member: IpAddr,
+    /// Where the check has last passed.
+    address: Cell<Option<IpAddr>>,
+}
+
+impl probe::Route for OwnCheck {
+    fn arrange(&self, found: Vec<IpAddr>) -> Vec<IpAddr> {
+        let Some(name) = &self.name else {
+            return found;
+        };
+        let usable = address_candidates(&name.host, &found, name.address.get(), name.member);
+        if usable.is_empty() { found } else { usable }
+    }
 }
 
 impl Wanted {
@@ -52,6 +72,15 @@ impl Wanted {
         if let Some(path) = &self.ca_file {
             check.follow_ca_file(path);
         }
+        let published = self.registration.host.as_deref().and_then(Host::parse);
+        let name = match published.filter(|name| Some(name) == host.as_ref()) {
+            Some(host) => Some(PublishedName {
+                host,
+                member: client.status().await?.addr.ip(),
+                address: Cell::default(),
+            }),
+            None => None,
+        };
         let hosts = match host {
             Some(host) => vec![host],
             None => hosts_of_member(client.status().await?.addr.ip()),
@@ -68,7 +97,7 @@ impl Wanted {
         match client.attach_service(app, &registration).await {
             // The definition is wrong, or the agent is of release 0.4.
             Err(error) if error.is_problem("invalid-request") => by_agent().await,
-            result => Ok((result?, Some(OwnCheck { check, hosts }))),
+            result => Ok((result?, Some(OwnCheck { check, hosts, name }))),
         }
     }
 
@@ -88,11 +117,17 @@ impl OwnCheck {
         let (since, mut passes) = (Instant::now(), 0);
         loop {
             let began = Instant::now();
-            let (health, note) = self.run_once().await;
-            // The agent notices if the results stay away.
-            let _ = client
-                .report_check(app, HEALTHS[health as usize], &note)
-                .await;
+            let ((health, note), address) = self.run_once().await;
+            let result = (HEALTHS[health as usize], &*note);
+            let located = address.map(|address| operations::report_check_at(app, address, result));
+            let is_reported = match located {
+                Some(request) => client.ask(&request).await.is_ok(),
+                None => false,
+            };
+            // An agent of release 0.6 takes no address. The agent notices if the results stay away.
+            if !is_reported {
+                let _ = client.report_check(app, result.0, result.1).await;
+            }
             let is_starting = passes < self.check.thresholds.successes;
             if is_starting {
                 passes = if health == AppHealth::Passing {
@@ -111,15 +146,19 @@ impl OwnCheck {
         }
     }
 
-    async fn run_once(&self) -> Finding {
+    /// Also returns the address to publish, if the check has passed at one.
+    async fn run_once(&self) -> (Finding, Option<IpAddr>) {
         let mut first = None;
         for host in &self.hosts {
-            match probe::run(&self.check, host, &[]).await {
-                finding @ (AppHealth::Failing, _) => _ = first.get_or_insert(finding),
-                finding => return finding,
+            match probe::run_within(&self.check, host, &[], self).await {
+                (finding @ (AppHealth::Failing, _), _) => _ = first.get_or_insert(finding),
+                (finding, address) => {
+                    let name = self.name.as_ref().inspect(|name| name.address.set(address));
+                    return (finding, name.and(address));
+                }
             }
         }
-        first.unwrap_or((AppHealth::Failing, String::new()))
+        (first.unwrap_or((AppHealth::Failing, String::new())), None)
     }
 }
 

@@ -12,10 +12,12 @@ use smol::future::or;
 
 use super::LockArgs;
 use super::outcome::{Acquired, NotAcquired};
+use crate::cli::output::table::printable;
 use crate::cli::output::{messages, notice};
 use crate::cli::support::retry::RETRY_INTERVAL;
 use crate::cli::wrapper::supervisor::REPORT_TIMEOUT;
 use crate::clock::since_boot;
+use crate::history;
 
 /// How long a job retries while no coordinator answers, in addition to the times that follow from
 /// the cluster's settings.
@@ -151,6 +153,30 @@ impl Cron<'_> {
     /// Waits for the rest of `--min-hold`.
     pub(super) async fn linger(&self, ran_for: Duration) {
         Timer::after(self.min_hold.saturating_sub(ran_for)).await;
+    }
+
+    /// Records a skipped run as missed if the lock had been held for longer than `--min-hold` when
+    /// it was due. Within that time, the holder is the same run on another host.
+    pub(super) async fn report_skip(&self, socket: Option<&Path>) -> Option<()> {
+        let (due, client) = (self.due?, AsyncClient::find(socket).ok()?);
+        let report = async {
+            let request = operations::lock_report(self.name);
+            let lock = retry(&client, request).await.ok()?.lock;
+            let since = humantime::parse_rfc3339(&lock.since?).ok()?;
+            let held_for = since.elapsed().ok()?;
+            if held_for.saturating_sub(since_boot().saturating_sub(due)) <= self.min_hold {
+                return None;
+            }
+            let why = format!(
+                "the lock has been held on {} for {}, which is longer than --min-hold",
+                printable(&lock.holder?.member),
+                history::duration(u64::try_from(held_for.as_millis()).ok()?)
+            );
+            notice!("the run counts as missed: {why}");
+            let request = operations::report_blocked_run(self.name, &why, lock.token?);
+            client.ask(&request).await.ok()
+        };
+        within(REPORT_TIMEOUT, report).await?
     }
 
     /// Records that this process gives up without having started its command.

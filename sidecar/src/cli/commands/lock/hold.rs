@@ -23,8 +23,7 @@ use crate::cli::support::unit;
 use crate::cli::wrapper::health::Subject;
 use crate::cli::wrapper::reports::report_loss;
 use crate::cli::wrapper::supervisor::{
-    End, Holder, Lease, Outcome, Problem, Process, REPORT_TIMEOUT, Role, SharedLease, Signals,
-    Supervised,
+    End, Holder, Lease, Outcome, Problem, REPORT_TIMEOUT, Role, SharedLease, Signals, Supervised,
 };
 use crate::clock::since_boot;
 
@@ -180,10 +179,18 @@ pub(super) async fn hold(
         .endpoint
         .as_ref()
         .map(|endpoint| endpoint.link(&client, (&args.name, token)));
-    let others = or(
-        or(renewals, moved),
-        or(health, publish(link.as_mut(), &passed)),
-    );
+    // No client would find this leader, and it would keep the lock from one that they can find.
+    let published = async {
+        let why = publish(link.as_mut(), &passed).await;
+        if !command.is_stopping() {
+            command.stop_as_failed();
+            notice!("giving up the lock {name}: its service cannot be published");
+            let failure = shapes::Failure::error(why);
+            causes.failure.set(Some((failure, false)));
+        }
+        pending().await
+    };
+    let others = or(or(renewals, moved), or(health, published));
     let ended = command.wait_with(Some(signals), unlist(), monitor.until_reloadable());
     let outcome = or(ended, others).await;
     monitor.relay_remaining();
@@ -251,14 +258,18 @@ pub(super) async fn hold(
     Ok(Some(Held { exit, has_stalled }))
 }
 
-/// Keeps the endpoint attached once the command has passed its check.
-async fn publish<T>(link: Option<&mut Link>, passed: &Receiver<()>) -> T {
+/// Keeps the endpoint attached once the command has passed its check. Returns the agent's refusal
+/// if this user may not publish it.
+async fn publish(link: Option<&mut Link>, passed: &Receiver<()>) -> String {
     let Some(link) = link else {
         return pending().await;
     };
     let _ = passed.recv().await;
     loop {
         link.keep().await;
+        if let Some(why) = link.prohibition() {
+            return why.to_owned();
+        }
     }
 }
 
@@ -318,7 +329,7 @@ fn report(outcome: &Outcome, name: &str, is_explained: bool) {
         notice!(
             "terminated {}, which the command left running; use --keep-daemons if it is meant to \
              start a daemon",
-            Process::listed(&outcome.terminated)
+            messages::processes(&outcome.terminated)
         );
     }
 }

@@ -77,7 +77,8 @@ acquired in time, 125 if the request failed, 126 if the command cannot be run, 1
 found. After Ctrl-C or a forwarded TERM, and as the main process of a systemd unit, `muster lock`
 instead dies by the signal that killed the command, unless it had stopped the command itself.
 With --min-hold, 124 means that the job was skipped, because it has already started or the lock is
-held. After 125, it is possible that no host has run it.";
+held. If it has been held for longer than that, the run is recorded as missed; limit a job's time by
+running it under timeout(1). After 125, it is possible that no host has run it.";
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -236,8 +237,10 @@ async fn not_started(
         NotAcquired::Refused(why) | NotAcquired::PassedOver(why) => (NOT_STARTED, why),
     };
     notice!("the command was not started: {why}");
-    if let Some(cron) = cron.filter(|_| status == NOT_STARTED) {
-        cron.report_miss(socket, &why, passed_over).await;
+    match cron {
+        Some(cron) if status == TIMED_OUT => _ = cron.report_skip(socket).await,
+        Some(cron) => cron.report_miss(socket, &why, passed_over).await,
+        None => {}
     }
     Failure::Ended(status)
 }

@@ -15,12 +15,10 @@ use smol::lock::{Semaphore, SemaphoreGuard};
 
 use super::Worker;
 use super::backoff::Backoff;
-use crate::cli::output::notice;
 use crate::cli::output::table::printable;
+use crate::cli::output::{messages, notice};
 use crate::cli::wrapper::health::{Monitor, Subject};
-use crate::cli::wrapper::supervisor::{
-    End, Outcome, Problem, Process, Role, SharedLease, Supervised,
-};
+use crate::cli::wrapper::supervisor::{End, Outcome, Problem, Role, SharedLease, Supervised};
 use crate::clock::since_boot;
 
 /// The longest delay before a command is restarted.
@@ -223,7 +221,7 @@ fn describe(outcome: &Outcome) -> String {
         [] => format!("the command {end}"),
         leftovers => format!(
             "the command {end}; terminated {}, which it left running",
-            Process::listed(leftovers)
+            messages::processes(leftovers)
         ),
     }
 }

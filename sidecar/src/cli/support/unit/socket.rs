@@ -21,7 +21,7 @@ use smol::future::{pending, yield_now};
 use tempfile::TempDir;
 
 use crate::cli::output::notice;
-use crate::cli::support::descendants::is_descendant;
+use crate::descendants::is_descendant;
 use crate::service_manager::{DESCRIPTORS, NOTIFY_SOCKET};
 
 /// How the name of a socket's directory, or its abstract address, begins.

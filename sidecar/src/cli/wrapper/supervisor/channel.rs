@@ -21,7 +21,7 @@ use smol::Async;
 use super::holder::Holder;
 use super::lease::Lease;
 use super::program::End;
-use crate::cli::support::descendants::Process;
+use crate::descendants::Process;
 
 /// Room for the descriptors of one message.
 const ANCILLARY_BYTES: usize = rustix::cmsg_space!(ScmRights(3));

@@ -14,8 +14,8 @@ use smol::Timer;
 use smol::process::{Child, Command};
 
 use super::{RESCAN, UNKILLABLE, report_unkillable};
-use crate::cli::support::descendants::{self, Process};
 use crate::clock::since_boot;
+use crate::descendants::{self, Process};
 
 /// The ids of all helpers of this process.
 static HELPERS: Mutex<BTreeSet<i32>> = Mutex::new(BTreeSet::new());

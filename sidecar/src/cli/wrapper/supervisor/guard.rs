@@ -26,8 +26,8 @@ use super::lease::Lease;
 use super::program::End;
 use super::signals::{SignalLog, forwarded};
 use super::{RESCAN, UNKILLABLE, launcher, open_files};
-use crate::cli::support::descendants::{self, Process};
 use crate::clock::since_boot;
+use crate::descendants::{self, Process};
 
 pub(super) const NAME: &str = "command-guard";
 

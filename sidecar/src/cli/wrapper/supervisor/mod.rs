@@ -52,10 +52,10 @@ pub(crate) use self::shared_lease::SharedLease;
 pub(crate) use self::signals::{Signals, die_by};
 use self::witness::Witness;
 use crate::cli::Failure;
-use crate::cli::output::notice;
-use crate::cli::support::descendants;
+use crate::cli::output::{messages, notice};
 use crate::cli::support::unit;
 use crate::clock::since_boot;
+use crate::descendants;
 
 /// How often `/proc` is read again while processes are expected to exit.
 const RESCAN: Duration = Duration::from_millis(10);
@@ -488,6 +488,6 @@ fn report_unkillable(processes: &[Process]) {
     notice!(
         "cannot kill {}, which may belong to another user or hang in the kernel; waiting for it to \
          exit",
-        Process::listed(processes)
+        messages::processes(processes)
     );
 }

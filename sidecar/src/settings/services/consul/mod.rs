@@ -6,6 +6,7 @@
 mod definitions;
 mod hcl;
 mod hcl1;
+mod ignored;
 mod json;
 #[cfg(test)]
 mod tests;
@@ -103,10 +104,14 @@ impl ConsulFile {
             .map(|(key, _)| key.escape_debug().to_string())
             .collect();
         keys.extend((settings.len() > NAMED_SETTINGS).then(|| "and others".to_owned()));
-        let text = format!(
+        let mut text = format!(
             "Muster reads only services and checks from this file, and ignores {}",
             keys.join(", ")
         );
+        let consequences = ignored::with_consequences(settings);
+        if !consequences.is_empty() {
+            text += &format!(". These change answers: {}", consequences.join(", "));
+        }
         Some(other(place, text))
     }
 

@@ -32,6 +32,10 @@ impl Coordinator {
             .or(was_released.then_some(LostCause::Freed))
     }
 
+    pub(crate) fn token(&self, name: &Name) -> Option<Token> {
+        Some(self.table.as_ref()?.locks.get(name)?.holder.as_ref()?.token)
+    }
+
     /// Whether a lock has a holder, or has had one a moment ago.
     pub(crate) fn is_in_use(&self, name: &Name, now: Time) -> bool {
         let table = self.table.as_ref();

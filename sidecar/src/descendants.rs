@@ -16,11 +16,6 @@ use rustix::process::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::cli::output::table::printable;
-
-/// How many processes a message names.
-const NAMED: usize = 5;
-
 /// Limits the work of one listing while descendants keep forking.
 const MAX_SCANS: usize = 8;
 
@@ -41,6 +36,15 @@ impl Process {
         self.is_hidden
     }
 
+    pub(crate) fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// Whether this process may send it signals.
+    pub(crate) fn is_signalable(&self) -> bool {
+        test_kill_process(self.pid()) != Err(Errno::PERM)
+    }
+
     pub(crate) fn pid(&self) -> Pid {
         Pid::from_raw(self.pid).expect("only positive ids are listed")
     }
@@ -53,22 +57,27 @@ impl Process {
     pub(crate) fn signal(&self, signal: Signal) {
         let _ = kill_process(self.pid(), signal);
     }
-
-    /// `nginx (pid 7), nginx (pid 8) and 3 more`.
-    pub(crate) fn listed(processes: &[Process]) -> String {
-        let shown =
-            |process: &Process| format!("{} (pid {})", printable(&process.name), process.pid);
-        let named: Vec<String> = processes.iter().take(NAMED).map(shown).collect();
-        match processes.len() - named.len() {
-            0 => named.join(", "),
-            more => format!("{} and {more} more", named.join(", ")),
-        }
-    }
 }
 
 /// All live descendants, parents before their children, without the subtrees of `except`.
 pub(crate) fn list(except: &[Pid]) -> Vec<Process> {
-    merge_scans(|seen| scan(except, seen))
+    merge_scans(|seen| scan(None, except, seen))
+}
+
+/// One child of this process and its live descendants, parents before their children.
+pub(crate) fn list_tree(child: Pid) -> Vec<Process> {
+    merge_scans(|seen| scan(Some(child), &[], seen))
+}
+
+/// Kills a child that has not been reaped, and its descendants.
+pub(crate) fn kill_tree(child: Pid) {
+    // All are stopped first: one that forks after the listing would leave an orphan behind.
+    let stopped = merge_scans(|seen| {
+        let found = scan(Some(child), &[], seen);
+        found.iter().for_each(|of| of.signal(Signal::STOP));
+        found
+    });
+    stopped.iter().rev().for_each(|of| of.signal(Signal::KILL));
 }
 
 /// If `command` is a shell, the programs that it runs, also through further shells.
@@ -99,7 +108,7 @@ pub(crate) fn run_by_shell(command: Pid) -> Vec<Pid> {
 /// Collects the children that have exited, other than `except`.
 pub(crate) fn reap(except: &[Pid]) {
     let mut seen = BTreeSet::new();
-    scan(except, &mut seen);
+    scan(None, except, &mut seen);
     for pid in seen.into_iter().filter_map(Pid::from_raw) {
         let _ = waitpid(Some(pid), WaitOptions::NOHANG);
     }
@@ -121,14 +130,16 @@ fn merge_scans(mut scan: impl FnMut(&mut BTreeSet<i32>) -> Vec<Process>) -> Vec<
     found
 }
 
-/// Reads the process tree once. Adds the pid of every descendant to `seen`, including zombies.
-fn scan(except: &[Pid], seen: &mut BTreeSet<i32>) -> Vec<Process> {
+/// Reads the process tree once, or `only` the part of one child. Adds the pid of every descendant
+/// to `seen`, including zombies.
+fn scan(only: Option<Pid>, except: &[Pid], seen: &mut BTreeSet<i32>) -> Vec<Process> {
     let Some(own) = fs::read_link("/proc/self").ok().and_then(|id| number(&id)) else {
         return Vec::new();
     };
     let (children, namespace) = (Children::open(own), Namespace::of(own));
     let mut found = Vec::new();
     let mut queue = children.of(own);
+    queue.retain(|id| only.is_none() || namespace.translate(*id) == only);
     let scanned = LazyCell::new(Children::scan);
     while let Some(id) = queue.pop() {
         let Some(pid) = namespace.translate(id) else {

@@ -1,0 +1,54 @@
+//! The settings of Consul's agent that change what its clients get, and what to do about each.
+
+use super::tree::{Content, Entries, Node};
+
+const NO_ACLS: &str = "Muster has no ACLs; writes depend on consul_write_from";
+const NO_TLS: &str = "Muster serves Consul's API without TLS";
+
+/// The keys, and the advice. A key within a block follows that after a dot.
+#[rustfmt::skip]
+const KEYS: [(&str, &str); 17] = [
+    ("dns_config.only_passing", "set dns_only_passing, or DNS also lists endpoints that warn"),
+    ("dns_config.service_ttl dns_config.node_ttl dns_config.soa", "set dns_ttl"),
+    ("dns_config.a_record_limit dns_config.udp_answer_limit", "an answer has all records that fit"),
+    ("domain", "set dns_domain"),
+    ("alt_domain", "Muster answers for one dns_domain"),
+    ("recursors recursor", "Muster answers only for its domain; put a forwarder in front of it"),
+    ("datacenter", "set cluster"),
+    ("node_name", "set name"),
+    ("node_meta", "set tags"),
+    ("advertise_addr advertise_addr_ipv4 advertise_addr_ipv6", "set advertise"),
+    ("translate_wan_addrs", "Muster never translates addresses"),
+    ("watches", "run each as a `consul watch` command"),
+    ("acl acl_default_policy acl_datacenter", NO_ACLS),
+    ("http_config.allow_write_http_from", "set consul_write_from"),
+    ("http_config.block_endpoints http_config.response_headers", "use a proxy for that"),
+    ("ports.https tls.https verify_incoming verify_incoming_https", NO_TLS),
+    ("connect", "Muster has no service mesh"),
+];
+
+/// Such as `domain (set dns_domain)`, in the order of the file.
+pub(super) fn with_consequences(settings: &Entries) -> Vec<String> {
+    let mut found = Vec::new();
+    for (key, node) in settings {
+        let inner = inner_keys(node).into_iter().map(|of| format!("{key}.{of}"));
+        for path in [key.clone()].into_iter().chain(inner) {
+            let path = path.to_ascii_lowercase();
+            let known = KEYS
+                .iter()
+                .find(|(keys, _)| keys.split(' ').any(|of| of == path));
+            let text = known.map(|(_, advice)| format!("{path} ({advice})"));
+            found.extend(text.filter(|text| !found.contains(text)));
+        }
+    }
+    found
+}
+
+/// HCL's tools write a block as a list of one object.
+fn inner_keys(node: &Node) -> Vec<&str> {
+    match &node.content {
+        Content::Object(entries) => entries.iter().map(|(key, _)| key.as_str()).collect(),
+        Content::List(blocks) => blocks.iter().flat_map(inner_keys).collect(),
+        Content::Scalar(_) => Vec::new(),
+    }
+}
