@@ -45,6 +45,11 @@ pub(crate) trait Route {
     fn arrange(&self, found: Vec<IpAddr>) -> Vec<IpAddr> {
         found
     }
+
+    /// Whether the caller can use any address that passes, so that a server's error is not final.
+    fn can_choose(&self) -> bool {
+        false
+    }
 }
 
 struct AnyAddress;
@@ -100,21 +105,22 @@ async fn ask_server(
         };
         or(probe, late).await.map(|finding| (finding, addr.ip()))
     };
-    let error = match attempt(addrs[0]).await {
-        Ok(answer) => return Ok(answer),
-        Err(error) => error.kind(),
-    };
-    let note = format!("{error}: {host}:{}", check.port);
-    // No packet is lost on this host, so the server hangs.
-    if error == io::ErrorKind::TimedOut && addrs[0].ip().is_loopback() {
-        return Err(note);
+    let is_final =
+        |((health, _), _): &(Finding, IpAddr)| *health != AppHealth::Failing || !route.can_choose();
+    let first = attempt(addrs[0]).await.map_err(|error| error.kind());
+    // Over loopback, no packet is lost, and all addresses lead to the same server.
+    let is_same_server =
+        addrs[0].ip().is_loopback() && matches!(first, Ok(_) | Err(io::ErrorKind::TimedOut));
+    let first = first.map_err(|error| format!("{error}: {host}:{}", check.port));
+    if is_same_server || first.as_ref().is_ok_and(is_final) {
+        return first;
     }
     let mut others = Vec::from_iter(addrs[1..].iter().map(|addr| Box::pin(attempt(*addr))));
     poll_fn(|context| {
         let mut answer = None;
         others.retain_mut(|other| match other.as_mut().poll(context) {
             Poll::Ready(result) => {
-                answer = answer.take().or(result.ok());
+                answer = answer.take().or(result.ok().filter(is_final));
                 false
             }
             Poll::Pending => true,
@@ -125,7 +131,7 @@ async fn ask_server(
         }
     })
     .await
-    .ok_or(note)
+    .map_or(first, Ok)
 }
 
 fn permitted(all: &[IpAddr], port: u16, route: &impl Route) -> Result<Vec<SocketAddr>, String> {
@@ -135,7 +141,7 @@ fn permitted(all: &[IpAddr], port: u16, route: &impl Route) -> Result<Vec<Socket
         .collect();
     match addrs.is_empty() {
         true => Err(format!(
-            "not the host that registered the check: {}",
+            "not the host that registered the check, nor in check_subnets: {}",
             all[0]
         )),
         false => Ok(addrs),

@@ -346,7 +346,7 @@ fn a_directory_of_consul_keeps_its_texts_and_its_ignored_settings_are_explained(
     fs::create_dir(&services).unwrap();
     let text = r#"
         dns_config { only_passing = true }
-        log_level = "info"
+        translate_wan_addrs = false
         service {
           name = "db"
           check { name = "Primary", notes = "Ask the team", ttl = "1h" }
@@ -365,5 +365,5 @@ fn a_directory_of_consul_keeps_its_texts_and_its_ignored_settings_are_explained(
         logged.contains("answers: dns_config.only_passing (set dns_only_passing"),
         "{logged}"
     );
-    assert!(!logged.contains("log_level ("), "{logged}");
+    assert!(!logged.contains("translate_wan_addrs ("), "{logged}");
 }

@@ -19,7 +19,7 @@ Examples:
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct ProblemsArgs {
-    /// End this problem of a service, a lock or a shard group. Requires admin access
+    /// End a problem that nobody will repair, such as service-down/NAME. Requires admin access
     #[arg(long, value_name = "ID", value_parser = NonEmptyStringValueParser::new())]
     dismiss: Option<String>,
 

@@ -10,8 +10,8 @@ pub(crate) const HELP: &str = "\
 Does the same as SIGHUP, and waits for the outcome. The agent reads its settings file, key file and
 service files. It applies the services, app_rights, check_subnets, log_level, tags, key_file,
 key_grace, plaintext, restart_grace, service_dir, outage_tolerance, termination_grace, lease,
-stall_timeout and suspicion. Other settings need a restart. If any file has an error, nothing changes
-and the exit status is 1.
+stall_timeout and suspicion. Other settings need a restart. If any file has an error, nothing
+changes and the exit status is 1.
 
 Examples:
   muster reload

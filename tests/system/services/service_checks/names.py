@@ -41,15 +41,17 @@ class Names:
         self.await_listed("web", self.host.address)
 
     def check_several_addresses(self, working: str) -> None:
-        """Nothing answers at the first address, and the second refuses. Then the name is deleted."""
+        """Nothing answers at the first address, and the second has a failing server. Then the name is deleted."""
         self.resolver.addresses["several.test"] = ["10.77.0.77", self.observer.address, working]
         definition = {"name": "in-file", "host": "several.test", "port": 8080, "check": {"http": "/"}}
         self.cluster.register(self.host, [definition])
-        flags = ["--name=wrapped", "--host=several.test", "--port=8080"]
+        flags = ["--name=wrapped", "--host=several.test", "--port=8080", "--check=http:/"]
         self.host.launchers["wrapped"] = self.host.launchers["agent"]
         self.host.start("wrapped", *self.cluster.members[self.host].command("attach", *flags, "--", "sleep", "600"))
-        for name in "in-file", "wrapped":
-            self.await_listed(name, working)
+        with serving(Site(self.observer)) as failing:
+            failing.status = 500
+            for name in "in-file", "wrapped":
+                self.await_listed(name, working)
         del self.resolver.addresses["several.test"]
         for name in "in-file", "wrapped":
             self.await_listed(name)

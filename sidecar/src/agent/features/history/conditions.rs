@@ -45,7 +45,7 @@ type Key = (Kind, String);
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum DismissError {
     #[error(
-        "there is no problem {0:?} that can be dismissed; `muster problems` lists the IDs, and only service-down, lock-vacant, shards-unowned and shards-failing can"
+        "there is no problem {0:?} that can be dismissed; `muster problems` lists the IDs, and only service-down, lock-vacant, shards-unowned, shards-failing and consul-store-used can"
     )]
     Unknown(String),
     #[error("no coordinator answers; see `muster status`, and try again")]

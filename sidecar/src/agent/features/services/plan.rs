@@ -53,6 +53,10 @@ impl probe::Route for CheckRoute<'_> {
             || self.to.handle.permits(origin, address)
     }
 
+    fn can_choose(&self) -> bool {
+        self.plan.chooses_address
+    }
+
     fn arrange(&self, found: Vec<IpAddr>) -> Vec<IpAddr> {
         if !self.plan.checks_own_name() {
             return found;

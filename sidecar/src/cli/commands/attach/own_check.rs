@@ -42,6 +42,10 @@ struct PublishedName {
 }
 
 impl probe::Route for OwnCheck {
+    fn can_choose(&self) -> bool {
+        self.name.is_some()
+    }
+
     fn arrange(&self, found: Vec<IpAddr>) -> Vec<IpAddr> {
         let Some(name) = &self.name else {
             return found;

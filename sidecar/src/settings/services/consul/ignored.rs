@@ -1,5 +1,7 @@
 //! The settings of Consul's agent that change what its clients get, and what to do about each.
 
+use serde_json::Value;
+
 use super::tree::{Content, Entries, Node};
 
 const NO_ACLS: &str = "Muster has no ACLs; writes depend on consul_write_from";
@@ -30,7 +32,7 @@ const KEYS: [(&str, &str); 17] = [
 /// Such as `domain (set dns_domain)`, in the order of the file.
 pub(super) fn with_consequences(settings: &Entries) -> Vec<String> {
     let mut found = Vec::new();
-    for (key, node) in settings {
+    for (key, node) in settings.iter().filter(is_on) {
         let inner = inner_keys(node).into_iter().map(|of| format!("{key}.{of}"));
         for path in [key.clone()].into_iter().chain(inner) {
             let path = path.to_ascii_lowercase();
@@ -44,10 +46,22 @@ pub(super) fn with_consequences(settings: &Entries) -> Vec<String> {
     found
 }
 
+/// All of the switches above are off by default.
+fn is_on((_, node): &&(String, Node)) -> bool {
+    !matches!(
+        node.content,
+        Content::Scalar(Value::Bool(false) | Value::Null)
+    )
+}
+
 /// HCL's tools write a block as a list of one object.
 fn inner_keys(node: &Node) -> Vec<&str> {
     match &node.content {
-        Content::Object(entries) => entries.iter().map(|(key, _)| key.as_str()).collect(),
+        Content::Object(entries) => entries
+            .iter()
+            .filter(is_on)
+            .map(|(key, _)| key.as_str())
+            .collect(),
         Content::List(blocks) => blocks.iter().flat_map(inner_keys).collect(),
         Content::Scalar(_) => Vec::new(),
     }
