@@ -232,7 +232,8 @@ fn a_leader_that_may_not_publish_its_service_gives_up_the_lock() {
     fs::copy(env!("CARGO_BIN_EXE_muster"), &program).expect("the directory is writable");
     let mut lock = Command::new(program);
     lock.args("lock db --port 80".split(' '));
-    lock.args(["--socket", &agent.socket, "--", "sleep", "600"]);
+    lock.arg("--socket").arg(&agent.socket);
+    lock.args(["--", "sleep", "600"]);
     let mut lock = Running::start(lock.uid(DB).gid(DB).current_dir("/"));
     assert!(!lock.wait().success());
     let explained = stdout(&mut agent.ask(&["explain", "--lock", "db"]));

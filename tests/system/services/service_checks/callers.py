@@ -9,7 +9,7 @@ from testbed.wait import eventually
 
 from .clusters import Muster
 from .doubles import NameServer, Site, http_check, serving
-from .queries import CONSUL_PORT
+from .queries import CONSUL_PORT, resolve
 
 FOREIGN_NAMES = ["loopback.test", "agent.test", "bystander.test"]
 
@@ -124,6 +124,7 @@ def run(network: Network) -> None:
             serving(Site(hosts[2])) as other,
         ):
             callers = Callers(hosts, resolver, site)
+            eventually(lambda: resolve(agent, "consul.service.muster") == {agent}, "the voter as Consul's server")
             callers.check_permission()
             callers.check_own_address()
             callers.check_other_addresses()
