@@ -78,7 +78,7 @@ type Series = (&'static str, &'static str, &'static str);
 
 /// For each alert, the series of a lasting fault.
 #[rustfmt::skip]
-const FAULTS: [(&str, &[Series]); 21] = [
+const FAULTS: [(&str, &[Series]); 22] = [
     ("QuorumLost", &[("quorum", r#"state="lost""#, "1")]),
     ("FaultToleranceReduced", &[
         ("fault_tolerance", "", "0"), ("voters", "", "3"), ("quorum", r#"state="held""#, "1"),
