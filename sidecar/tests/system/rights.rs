@@ -216,11 +216,19 @@ fn a_user_ends_what_it_holds_after_its_rights_were_removed() {
         format!("PUT /v1/locks/other/value?token={token}"),
         format!("GET /v1/locks/other/ledger?token={token}"),
         format!("POST /v1/locks/other/run?token={token}&min_hold=1s"),
-        format!("POST /v1/locks/other/lost?token={token}"),
     ] {
         let (status, text) = ask(DB, &agent, &request, "");
         assert!([403, 409].contains(&status), "{request}: {text}");
     }
+    // The report of a loss is always acknowledged, but counts only for the token's own lock.
+    ask(
+        DB,
+        &agent,
+        &format!("POST /v1/locks/other/lost?token={token}"),
+        "",
+    );
+    let history = stdout(&mut agent.ask(&["history", "--all"]));
+    assert!(!history.contains("lock-lost"), "{history}");
 }
 
 #[test]

@@ -391,6 +391,8 @@ fn the_chart_offers_every_setting() {
     offered.remove("MUSTER_");
     // It is a setting, which the chart also sets on the nodes that are not chosen as voters.
     offered.remove("MUSTER_NON_VOTING");
+    // It is a setting too, for which the chart only has a default.
+    offered.remove("MUSTER_APP_RIGHTS");
     let values = fs::read_to_string(chart().join("values.yaml")).expect("it can be read");
     let reserved = values.split_once("# Reserved").expect("it lists them").1;
     let reserved = reserved
@@ -421,7 +423,9 @@ fn a_sidecar_grants_all_names_unless_the_operator_grants_fewer() {
         printed.contains("# rights of 7: lock:a tag:b") && !printed.contains(all),
         "{printed}"
     );
-    assert!(!render(&["--set=kind=DaemonSet"]).contains("MUSTER_APP_RIGHTS"));
+    for flag in ["--set=kind=DaemonSet", "--set=settings.app_users=1000"] {
+        assert!(!render(&[flag]).contains("MUSTER_APP_RIGHTS"), "{flag}");
+    }
 }
 
 #[test]

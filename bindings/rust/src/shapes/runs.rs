@@ -60,5 +60,6 @@ pub struct MissedRun {
     /// The fencing token of the holder, if the job was skipped because the lock had been held for
     /// longer than its `--min-hold`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schema", schemars(range(max = u64::MAX)))]
     pub held_token: Option<u64>,
 }
