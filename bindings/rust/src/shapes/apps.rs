@@ -268,7 +268,7 @@ pub struct Health {
 
 /// Deserializes an integer, even if it is written as `3.0`. JSON has only one number type, and some
 /// programs write every number that way (JSON Schema 2020-12, section 4.2.3).
-fn whole<'de, D, T>(deserializer: D) -> Result<Option<T>, D::Error>
+pub(super) fn whole<'de, D, T>(deserializer: D) -> Result<Option<T>, D::Error>
 where
     D: Deserializer<'de>,
     T: TryFrom<i128>,

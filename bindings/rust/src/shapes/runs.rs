@@ -1,8 +1,10 @@
 //! The runs of cron jobs.
 
-use serde::{Deserialize, Serialize};
+use serde::de::Error;
+use serde::{Deserialize, Deserializer, Serialize};
 
 use super::Word;
+use super::apps::whole;
 #[cfg(feature = "schema")]
 use super::schema;
 
@@ -59,7 +61,17 @@ pub struct MissedRun {
     pub passed_over: bool,
     /// The fencing token of the holder, if the job was skipped because the lock had been held for
     /// longer than its `--min-hold`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(
+        default,
+        skip_serializing_if = "Option::is_none",
+        deserialize_with = "token"
+    )]
     #[cfg_attr(feature = "schema", schemars(range(max = u64::MAX)))]
     pub held_token: Option<u64>,
+}
+
+/// An optional field without a value is omitted, and never null.
+fn token<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<u64>, D::Error> {
+    let token = whole(deserializer)?.ok_or_else(|| D::Error::custom("expected a number"));
+    token.map(Some)
 }
