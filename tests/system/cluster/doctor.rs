@@ -156,6 +156,13 @@ fn a_path_that_drops_large_packets_is_reported() {
     }
     cluster.network().heal();
     wait_healthy(&cluster);
+
+    // The host's own firewall makes sending fail.
+    let rules = "add table inet own; \
+                 add chain inet own out { type filter hook output priority 0; }; \
+                 add rule inet own out oif eth0 meta length > 1000 drop";
+    muster_tests::stdout(cluster.network().command(1).args(["nft", rules]));
+    wait_finding(&cluster, 1, "mtu", "fail", "packets of 1228 bytes");
 }
 
 #[test]

@@ -177,6 +177,10 @@ fn send_packets(to: IpAddr, size: u32) -> io::Result<Large> {
         match sent.and_then(|_| of_large.recv(&mut [0])) {
             Err(error) if is_refusal(&error) => return Ok(Large::Arrives),
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+            // This host's own firewall has dropped it.
+            Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
+                std::thread::sleep(ICMP_TIMEOUT);
+            }
             // Such as a router's report of a lower MTU, to which TCP adapts.
             Ok(_) | Err(_) => return Ok(Large::Unknown),
         }
