@@ -142,6 +142,16 @@ pub(super) fn check(swarm: &mut Swarm) {
         let deadline = cluster.now() + GRACE + secs(10);
         while !current.is_empty() && cluster.now() < deadline {
             cluster.run_for(ms(50));
+            // Its first request can show a member that a clone has used its instance. It then
+            // restarts, and the new instance must complete its catalog instead.
+            for pid in &mut current {
+                let addr = cluster.launched(*pid).addr;
+                let mut up = cluster.up().into_iter();
+                if let Some(next) = up.find(|of| cluster.launched(*of).addr == addr && *of > *pid) {
+                    cluster.open_catalog(next, ms(100));
+                    *pid = next;
+                }
+            }
             current.retain(|pid| cluster.node(*pid).catalog_state() != CatalogState::Complete);
         }
         assert_eq!(current, [], "all catalogs are complete");

@@ -234,7 +234,8 @@ impl Run {
             self.add_host(host.role);
         }
         self.settle();
-        let signal = *self.dice.pick(&[Cluster::leave, Cluster::retire]);
+        let signals: [fn(&mut Cluster, Pid); 2] = [Cluster::leave, Cluster::retire];
+        let signal = *self.dice.pick(&signals);
         self.stop(&old, signal, None);
         self.settle();
         self.take_over(ledger);
