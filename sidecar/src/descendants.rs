@@ -74,10 +74,15 @@ pub(crate) fn kill_tree(child: Pid) {
     // All are stopped first: one that forks after the listing would leave an orphan behind.
     let stopped = merge_scans(|seen| {
         let found = scan(Some(child), &[], seen);
-        found.iter().for_each(|of| of.signal(Signal::STOP));
+        found
+            .iter()
+            .for_each(|process| process.signal(Signal::STOP));
         found
     });
-    stopped.iter().rev().for_each(|of| of.signal(Signal::KILL));
+    stopped
+        .iter()
+        .rev()
+        .for_each(|process| process.signal(Signal::KILL));
 }
 
 /// If `command` is a shell, the programs that it runs, also through further shells.

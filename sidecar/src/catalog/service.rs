@@ -41,9 +41,9 @@ impl ServiceEntry {
             return None;
         }
         let running = || self.listing.endpoints.iter().filter(|of| !of.is_retained);
-        let (mut lock, _) = running().find_map(|of| of.service.lock())?;
+        let (mut lock, _) = running().find_map(|endpoint| endpoint.service.lock())?;
         let (mut members, mut lock_of_tags) = (Vec::new(), BTreeMap::new());
-        for endpoint in running().filter(|of| of.is_listed) {
+        for endpoint in running().filter(|endpoint| endpoint.is_listed) {
             if let Some((own, _)) = endpoint.service.lock() {
                 let tags = BTreeSet::from_iter(&endpoint.service.tags);
                 match *lock_of_tags.entry(tags).or_insert(own) {

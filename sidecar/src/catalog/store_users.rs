@@ -13,7 +13,7 @@ const KEPT: Duration = Duration::from_secs(24 * 3600);
 /// The most programs. Further ones are recorded as others expire.
 const MOST: usize = 32;
 
-/// What tells programs apart: the address, the user agent, and the first part of the key.
+/// What identifies a program: the address, the user agent, and the first part of the key.
 type Key = (IpAddr, String, String);
 
 #[derive(Debug, Default)]
@@ -45,7 +45,9 @@ impl StoreUsers {
     /// Returns whether the program is new, and there is room for it.
     pub(crate) fn note_request(&self, key: &Key) -> bool {
         let mut all = self.current();
-        let known = all.get_mut(key).map(|of| of.last_request = Instant::now());
+        let known = all
+            .get_mut(key)
+            .map(|user| user.last_request = Instant::now());
         known.is_none() && all.len() < MOST
     }
 

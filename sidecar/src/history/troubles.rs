@@ -207,9 +207,12 @@ impl Troubles {
 
     /// For each lock whose holder has blocked several runs: those of the host with the most.
     pub(crate) fn blocked_jobs(&self) -> impl Iterator<Item = &Streak> {
-        let mut repeated = Vec::from_iter(self.blocked_runs.values().filter(|of| of.count > 1));
-        repeated.sort_by_key(|of| (of.last.token, of.count));
-        let by_lock = repeated.into_iter().map(|of| (&of.last.lock, of));
+        let mut repeated =
+            Vec::from_iter(self.blocked_runs.values().filter(|streak| streak.count > 1));
+        repeated.sort_by_key(|streak| (streak.last.token, streak.count));
+        let by_lock = repeated
+            .into_iter()
+            .map(|streak| (&streak.last.lock, streak));
         BTreeMap::from_iter(by_lock).into_values()
     }
 

@@ -317,12 +317,14 @@ fn a_program_that_needs_the_store_is_a_problem_until_it_is_dismissed() {
     assert_eq!(problems.len(), 2, "{problems:?}");
     let program = format!("pid {}, shop/2)", std::process::id());
     assert!(
-        problems.iter().all(|of| of.summary.contains(&program)),
+        problems
+            .iter()
+            .all(|problem| problem.summary.contains(&program)),
         "{problems:?}"
     );
     let reader = problems
         .iter()
-        .find(|of| of.summary.ends_with("/v1/kv/shop/url"));
+        .find(|problem| problem.summary.ends_with("/v1/kv/shop/url"));
     stdout(&mut agent.ask(&["problems", "--dismiss", &reader.unwrap().id]));
     send(
         &address,

@@ -79,7 +79,10 @@ fn separate(one: &Instance<'_>, own: &OwnService, check: &Check) -> Value {
 /// Adds the name and the notes that the definition has.
 fn described(document: Value, check: &Check) -> Value {
     let fields = [("Name", &*check.name), ("Notes", &*check.notes)];
-    with(document, fields.into_iter().filter(|of| !of.1.is_empty()))
+    with(
+        document,
+        fields.into_iter().filter(|(_, text)| !text.is_empty()),
+    )
 }
 
 fn maintenance(document: Value, id: &str, of: &str, reason: &str) -> Value {

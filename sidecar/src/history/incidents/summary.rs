@@ -257,8 +257,9 @@ impl Sentence {
     fn blocked_runs(&mut self, draft: &Draft<'_>) -> &mut Sentence {
         let members = draft.members();
         let reports = |member: &&str| {
-            let own = draft.own.iter().filter(|of| of.member == *member);
-            own.map(|of| of.count()).fold(0, u64::saturating_add)
+            let own = draft.own.iter().filter(|record| record.member == *member);
+            own.map(|record| record.count())
+                .fold(0, u64::saturating_add)
         };
         self.text("the job of ").lock(draft.first());
         match members.iter().map(reports).max() {

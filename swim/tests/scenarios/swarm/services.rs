@@ -147,7 +147,9 @@ pub(super) fn check(swarm: &mut Swarm) {
             for pid in &mut current {
                 let addr = cluster.launched(*pid).addr;
                 let mut up = cluster.up().into_iter();
-                if let Some(next) = up.find(|of| cluster.launched(*of).addr == addr && *of > *pid) {
+                if let Some(next) =
+                    up.find(|other| cluster.launched(*other).addr == addr && *other > *pid)
+                {
                     cluster.open_catalog(next, ms(100));
                     *pid = next;
                 }

@@ -388,11 +388,16 @@ impl Handle {
             .filter(|of| of.last.group.is_none())
             .map(problems::of_crash_loop);
         let is_still_held = |blocked: &Record| {
-            let lock = blocked.lock.as_deref().and_then(|of| Name::new(of).ok());
+            let lock = blocked
+                .lock
+                .as_deref()
+                .and_then(|name| Name::new(name).ok());
             let token = lock.and_then(|lock| self.read(|node| node.lock_token(&lock)));
             token.map(|token| token.0) == blocked.token
         };
-        let jobs = troubles.blocked_jobs().filter(|of| is_still_held(&of.last));
+        let jobs = troubles
+            .blocked_jobs()
+            .filter(|job| is_still_held(&job.last));
         // An unrecorded condition is lost with its signs, although it has not ended.
         let truncation = (open.len() >= MOST).then(problems::of_truncation);
         let risks = state.risks.problems().cloned();

@@ -41,7 +41,7 @@ impl Handle {
         let service = self.read(|node| node.registration(app))?.service;
         let host = Host::parse(service.details.host.as_deref()?)?;
         let is_new = service.address != Some(address) && is_usable(&host, address);
-        // A client that runs the check may have another resolver, or may not tell the truth.
+        // A client that runs the check may have another resolver, or report a false address.
         (is_new && resolver::addresses(&host).await.ok()?.contains(&address)).then_some(())?;
         publish(self, app, &host, vec![address]).await
     }

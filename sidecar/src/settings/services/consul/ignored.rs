@@ -33,12 +33,14 @@ const KEYS: [(&str, &str); 17] = [
 pub(super) fn with_consequences(settings: &Entries) -> Vec<String> {
     let mut found = Vec::new();
     for (key, node) in settings.iter().filter(is_on) {
-        let inner = inner_keys(node).into_iter().map(|of| format!("{key}.{of}"));
+        let inner = inner_keys(node)
+            .into_iter()
+            .map(|inner| format!("{key}.{inner}"));
         for path in [key.clone()].into_iter().chain(inner) {
             let path = path.to_ascii_lowercase();
             let known = KEYS
                 .iter()
-                .find(|(keys, _)| keys.split(' ').any(|of| of == path));
+                .find(|(keys, _)| keys.split(' ').any(|known| known == path));
             let text = known.map(|(_, advice)| format!("{path} ({advice})"));
             found.extend(text.filter(|text| !found.contains(text)));
         }
