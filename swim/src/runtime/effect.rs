@@ -106,6 +106,8 @@ pub(crate) enum ToDetection {
     HostFailed(Name),
     /// The successor on these rings is gone.
     SuccessorLost(RingSet),
+    /// This member has not answered the renewal of a lease in time.
+    LateRenewal(Name),
     /// This node had to refute a suspicion, which speaks against its own health.
     Refuted,
     /// Have a relay ping this member.

@@ -206,6 +206,12 @@ fn a_host_that_gets_hardly_any_answer_gives_up_its_jobs() {
     run(501);
 }
 
+/// With this seed, the first thirteen probes pass by chance.
+#[test]
+fn a_holder_notices_its_loss_although_no_ack_is_missed() {
+    run(1788);
+}
+
 #[test]
 fn four_short_outages_degrade_nobody() {
     for seed in seeds(0..20) {

@@ -206,7 +206,7 @@ impl Detection {
             (Purpose::Reconnect, _) => self.abandon_round(seq, cx),
             (Purpose::Watch, Stage::Direct) if !is_refused => {
                 self.notify_missed_ack(round, cx);
-                self.note_missed_ack(&round.target.clone(), cx);
+                self.note_missed_answer(&round.target.clone(), cx);
                 self.ask_relays(seq, cx);
             }
             (Purpose::Watch, stage)

@@ -15,7 +15,7 @@ use super::callee::{CallerId, SILENT_CALLERS};
 use super::{CallContext, CallOutcome, Calls, NotDone, OfferId};
 use crate::base::{Time, limits};
 use crate::members::{Name, NameHash};
-use crate::runtime::{Sender, ToFeatures, Urgency};
+use crate::runtime::{Sender, ToDetection, ToFeatures, Urgency};
 use crate::wire::{CallPart, Message, PartKind, Route};
 use parts::Incomplete;
 
@@ -147,6 +147,7 @@ impl Calls {
             return;
         };
         self.urgent.lags_until = Some(cx.now + INTERVAL_MAX * 4);
+        self.report_late_renewals(cx);
         let mut due = Vec::new();
         for ((.., urgency), numbers) in &self.urgent.open {
             let mut numbers = numbers.iter().map(|number| (*number, *urgency));
@@ -174,6 +175,18 @@ impl Calls {
         let interval =
             Duration::from_millis(cx.members.present() as u64).max(nearest.unwrap_or_default() / 2);
         self.urgent.next = Some((cx.now + interval.clamp(INTERVAL_MIN, INTERVAL_MAX), true));
+    }
+
+    /// A member has only about two probes a second, and all of them can pass for several seconds
+    /// despite a heavy loss. A holder's renewals show that loss sooner. On a slow link they are
+    /// always repeated, which shows nothing.
+    fn report_late_renewals(&self, cx: &mut CallContext<'_>) {
+        for (to, _, urgency) in self.urgent.open.keys() {
+            let is_near = cx.round_trip(to).expected() < INTERVAL_MAX / 2;
+            if *urgency == Urgency::Renewal && is_near {
+                cx.emit(ToDetection::LateRenewal(to.clone()));
+            }
+        }
     }
 
     fn send_in_datagrams(

@@ -52,7 +52,7 @@ pub(super) struct LossMeter {
 impl Detection {
     /// The fault may be at either end, and a member that loses only what it sends misses few acks
     /// itself. So both measure. A suspect has been asked to do so already.
-    pub(super) fn note_missed_ack(&mut self, peer: &Name, cx: &mut Context<'_>) {
+    pub(super) fn note_missed_answer(&mut self, peer: &Name, cx: &mut Context<'_>) {
         let held = cx
             .members
             .get(peer.as_str())
