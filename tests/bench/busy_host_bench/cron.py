@@ -57,6 +57,9 @@ def start_requests(cluster: Muster, host: Host, jobs: int, gate: Path) -> Proces
 
 CLIENTS = {"HTTP API": start_requests, "`muster lock`": start_crontab}
 
+# Each wrapper is a process on every host. With many more, the table would show how fast two cores start processes.
+JOBS = {"HTTP API": 1000, "`muster lock`": 200}
+
 
 def lines(hosts: list[Host], name: str) -> list[str]:
     return [line for host in hosts for path in host.folder.glob(name) for line in path.read_text().splitlines()]
@@ -89,25 +92,26 @@ def measure(samples: Samples, client: str, jobs: int, hosts: list[Host]) -> None
     check(not any(harms), f"{hosts[0].folder.parent}: {figures}")
 
 
-def row(samples: Samples, client: str, rounds: int) -> list[object]:
+def row(samples: Samples, client: str, jobs: int, rounds: int) -> list[object]:
     counts, times = ([samples.values["cron", client, figure] for figure in figures] for figures in (COUNTS, TIMES))
     seconds = [f"{median(one):.1f} s" if one else "" for one in times]
-    return [client, f"{len(counts[0])} of {rounds}", *(f"{sum(one):,}" if one else "" for one in counts), *seconds]
+    sums = [f"{sum(one):,}" if one else "" for one in counts]
+    return [client, f"{jobs:,}", f"{len(counts[0])} of {rounds}", *sums, *seconds]
 
 
 def run(folder: Path, smoke: bool) -> None:
-    jobs, rounds = (30, 1) if smoke else (1000, 3)
+    jobs, rounds = (dict.fromkeys(JOBS, 30), 1) if smoke else (JOBS, 3)
     samples = Samples()
     for client in CLIENTS:
-        run_all([partial(measure, samples, client, jobs)], folder, rounds, members=HOSTS)
+        run_all([partial(measure, samples, client, jobs[client])], folder, rounds, members=HOSTS)
     table(
         "Cron jobs that are due together",
-        f"Each of {HOSTS} hosts starts the same {jobs:,} jobs at the same moment, with a `--min-hold` of {MIN_HOLD} s: "
+        f"Each of {HOSTS} hosts starts the same jobs at the same moment, with a `--min-hold` of {MIN_HOLD} s: "
         "either from one process through the API, or with a `muster lock` for each job. "
         f"Meanwhile, {HOSTS * LEASES_PER_HOST} other jobs hold leases. They and the agents have a higher priority, "
         "because all hosts share one machine. An error is an exit status other than 0 and 124, "
         f"or no exit within {5 * MIN_HOLD} s. Each client has {rounds} rounds. The counts are sums over the measured rounds. "
         "The times are medians of those rounds, and cover only the jobs that started.",
-        ["Client", "Measured rounds", *COUNTS, *TIMES],
-        [row(samples, client, rounds) for client in CLIENTS],
+        ["Client", "Jobs", "Measured rounds", *COUNTS, *TIMES],
+        [row(samples, client, jobs[client], rounds) for client in CLIENTS],
     )

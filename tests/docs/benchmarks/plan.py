@@ -109,7 +109,6 @@ def measurements(smoke: bool) -> list[Measurement]:
         ),
         Measurement("fleet", 1350, [["MUSTER_EARLIER= tests/bench/fleet" + " --smoke" * smoke]]),
         Measurement("many-locks", 180, [["tests/bench/footprint --parts locks" + " --smoke" * smoke]]),
-        Measurement("many-names", 780, [[f"{ONE_RELEASE} tests/bench/footprint --parts names" + " --smoke" * smoke]]),
         Measurement("thousand", 240, [["tests/bench/thousand" + " --members 10 --failures 1 --settle 3" * smoke]]),
         Measurement("services", 170, [[f"tests/system/services/run speed --repetitions {REPETITIONS}"]]),
         Measurement("killed-peer", 150, [["tests/bench/killed-peer" + " --kills 2" * smoke]]),

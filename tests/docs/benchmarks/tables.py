@@ -334,7 +334,6 @@ TABLES: dict[str, tuple[Callable[..., str], str]] = {
     "latency": (latency, "calls"),
     "fleet": (fleet, "fleet"),
     "many-locks": (lambda results: repeated_report("tests/bench/footprint", results), "many-locks"),
-    "many-names": (lambda results: report(results.output("tests/bench/footprint")), "many-names"),
     "thousand": (thousand, "thousand"),
     "services": (lambda results: repeated_report("tests/system/services/run", results), "services"),
     "killed-peer": (lambda results: repeated_report("tests/bench/killed-peer", results), "killed-peer"),

@@ -87,10 +87,9 @@ class UnfinishedRuns(unittest.TestCase):
 
     def test_a_footprint_table_must_be_complete(self) -> None:
         output = "tests/bench/footprint\nThe median of 3 runs of 10 s.\n\n| a |\n|---|\n| 1 |\n"
-        for name in "many-locks", "many-names":
-            self.assertIn("| 1 |", block(name, {name: output}))
-            with self.assertRaisesRegex(ValueError, "failed"):
-                block(name, {name: output + "# exit status 1\n"})
+        self.assertIn("| 1 |", block("many-locks", {"many-locks": output}))
+        with self.assertRaisesRegex(ValueError, "failed"):
+            block("many-locks", {"many-locks": output + "# exit status 1\n"})
 
     def test_the_best_peer_is_the_fastest_other_system_and_needs_all_its_runs(self) -> None:
         step, ends = "One host steps to 1,500 ms", ("process killed", "host off")
