@@ -203,7 +203,7 @@ fn each_kind_of_fault_has_its_outcome() {
 
 #[test]
 fn a_host_that_gets_hardly_any_answer_gives_up_its_jobs() {
-    run(501);
+    [120, 501].into_iter().for_each(run);
 }
 
 /// With this seed, the first thirteen probes pass by chance.

@@ -23,7 +23,7 @@ const REMEMBERED: u32 = 6;
 /// It also flaps if it has two that exceed the tolerance within so many windows.
 const REMEMBERED_LONG: u32 = 3;
 
-/// The number of answers that a baseline needs before the window is full.
+/// The number of answers that a baseline needs before half of the window is filled.
 const ANSWERS: usize = 3;
 
 /// One new connection to a peer.
@@ -205,8 +205,9 @@ impl Window {
         let all = losses(&mut answered.clone());
         let in_zone = losses(&mut answered.filter(|sample| sample.is_same_zone));
         // A member that loses almost everything may never get more than one answer in a window.
-        let is_full = self.samples.len() >= SAMPLES as usize;
-        if all.len() < if is_full { 1 } else { ANSWERS } {
+        // Its window need not fill up either, because it skips the peers that seem unreachable.
+        let has_tried = self.samples.len() >= SAMPLES as usize / 2;
+        if all.len() < if has_tried { 1 } else { ANSWERS } {
             return None;
         }
         let zone = in_zone.get(in_zone.len() / 3).copied();
