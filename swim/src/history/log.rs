@@ -26,8 +26,8 @@ pub(crate) struct History {
     /// Why members are marked as degraded. Only the cut says that, so it is unknown for the marks
     /// of a whole roster.
     impairments: BTreeMap<Name, Impairment>,
-    /// The epochs before and after the last cut that skipped some.
-    skipped: Option<(Epoch, Epoch)>,
+    /// The last epoch before the current leader took over, if this member has seen that happen.
+    previous_epoch: Option<Epoch>,
 }
 
 /// What is wrong with a member that the view marks as degraded (design: Outages).
@@ -85,7 +85,7 @@ impl History {
             bytes: 0,
             files: VecDeque::new(),
             impairments: BTreeMap::new(),
-            skipped: None,
+            previous_epoch: None,
         }
     }
 
@@ -101,7 +101,7 @@ impl History {
         self.rosters.share(&mut self.roster);
         self.cuts.clear();
         self.impairments.clear();
-        self.skipped = None;
+        self.previous_epoch = None;
         self.bytes = 0;
     }
 
@@ -117,12 +117,11 @@ impl History {
         self.roster.head.view
     }
 
-    /// The epoch that the current one replaced, if known, and otherwise the number before it.
+    /// An epoch after which only the current leader has begun epochs. It is the last one of the
+    /// leader before it, if that is known.
     pub(crate) fn previous_epoch(&self) -> Epoch {
-        match self.skipped {
-            Some((from, to)) if to == self.roster.epoch() => from,
-            Some(_) | None => self.roster.epoch().previous(),
-        }
+        self.previous_epoch
+            .unwrap_or_else(|| self.roster.epoch().previous())
     }
 
     /// The recently decided cases about a member, newest first.
@@ -159,6 +158,19 @@ impl History {
         }
     }
 
+    /// Must be called before the cut is applied.
+    fn note_leader(&mut self, cut: &Cut) {
+        let Some((old, new)) = self.roster.head.leader.as_ref().zip(cut.leader.as_ref()) else {
+            return;
+        };
+        let stays = (&old.coordinator, old.instance) == (&new.coordinator, new.instance);
+        self.previous_epoch = Some(if stays {
+            self.previous_epoch()
+        } else {
+            old.epoch
+        });
+    }
+
     /// A snapshot of the current roster, which later changes do not affect.
     pub(crate) fn snapshot(&self) -> Arc<Roster> {
         Arc::clone(&self.roster)
@@ -171,7 +183,7 @@ impl History {
         bytes: &Arc<[u8]>,
         now: Time,
     ) -> Arc<[Transition]> {
-        let before = self.roster.epoch();
+        self.note_leader(&cut);
         let (cut, transitions) = self.rosters.apply(&mut self.roster, cut, bytes);
         let view = self.view();
         for change in &cut.changes {
@@ -199,9 +211,6 @@ impl History {
             if self.files.len() > limits::FILES {
                 self.files.pop_front();
             }
-        }
-        if before != Epoch(0) && self.roster.epoch() > before.next() {
-            self.skipped = Some((before, self.roster.epoch()));
         }
         self.bytes += bytes.len();
         self.cuts.push_back(((cut, signature), bytes.len()));

@@ -103,7 +103,7 @@ impl Learner {
         self.roster().map_or(Epoch(0), |roster| roster.epoch())
     }
 
-    /// The epoch that the current one replaced.
+    /// An epoch after which only the current leader has begun epochs.
     pub(crate) fn previous_epoch(&self) -> Epoch {
         let history = self.history.as_ref();
         history.map_or(Epoch(0), History::previous_epoch)

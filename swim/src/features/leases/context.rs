@@ -25,8 +25,9 @@ pub(crate) struct LeaseContext<'a> {
 #[derive(Clone, Debug)]
 pub(crate) struct Leading {
     pub(crate) epoch: Epoch,
-    /// The epoch that this one replaced.
+    /// All epochs after this one are this member's.
     pub(crate) previous: Epoch,
+    pub(crate) family: Option<u64>,
     pub(crate) limits: LockLimits,
 }
 
@@ -42,6 +43,7 @@ impl LeaseContext<'_> {
         let leading = limits.map(|limits| Leading {
             epoch: cx.agreed.epoch(),
             previous: cx.agreed.previous_epoch(),
+            family: cx.family(),
             limits,
         });
         LeaseContext {

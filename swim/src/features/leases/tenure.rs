@@ -22,6 +22,8 @@ pub(crate) struct Tenure {
     pub(crate) known_from: Time,
     /// The next coordinator is taking over, and the table must not change any more.
     pub(crate) is_handed_over: bool,
+    /// The history whose epochs these are.
+    family: Option<u64>,
     tokens: u64,
 }
 
@@ -33,23 +35,33 @@ impl Tenure {
             since: leading.limits.since,
             known_from: leading.limits.former_until,
             is_handed_over: false,
+            family: leading.family,
             tokens: leading.limits.micros,
         }
     }
 
     /// Advances to the current epoch if there was no other coordinator in between. Otherwise the
     /// table is out of date, and the result is false.
+    ///
+    /// This member may have begun several epochs since the table was last used. A new table would
+    /// wait only for the leases of earlier coordinators, and grant those of this one again.
     pub(crate) fn continues(&mut self, leading: &Leading) -> bool {
-        if self.epoch == leading.previous && !self.is_handed_over {
+        if self.family != leading.family {
+            return false;
+        }
+        if (leading.previous..leading.epoch).contains(&self.epoch) && !self.is_handed_over {
             (self.epoch, self.tokens) = (leading.epoch, 0);
         }
         self.epoch == leading.epoch
     }
 
-    /// Whether another member has become the coordinator.
+    /// Whether another member has become the coordinator, or a handover to one has ended.
     pub(crate) fn is_over(&self, cx: &LeaseContext<'_>) -> bool {
-        let newest = cx.leader.as_ref().map(|(.., epoch)| *epoch);
-        newest.is_some_and(|newest| newest > self.epoch) && cx.leading.is_none()
+        let (Some((name, _, epoch)), None) = (&cx.leader, &cx.leading) else {
+            return false;
+        };
+        let is_own = *name == cx.me.name && cx.agreed.previous_epoch() <= self.epoch;
+        *epoch > self.epoch && (self.is_handed_over || !is_own)
     }
 
     /// Whether the leases in the table may be renewed, although this member cannot decide now.

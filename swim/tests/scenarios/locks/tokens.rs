@@ -3,6 +3,8 @@
 use muster_swim::Quorum;
 
 use super::*;
+use crate::shards::worker;
+use crate::shards::workers::Workers;
 use crate::verdicts::agreed_with;
 
 /// Acquires and releases the lock.
@@ -44,6 +46,50 @@ fn tokens_increase_after_a_merge_and_held_locks_stay_held() {
         assert!(cluster.is_unanimous(), "seed {seed}");
         assert_eq!(until_held(&mut cluster, pids[4], waits, 10), None);
         assert!(token(&mut cluster, pids[2]) > before, "seed {seed}");
+        cluster.check();
+    }
+}
+
+/// Each merge begins an epoch, and no request for a lease arrives between the two.
+#[test]
+fn locks_and_shards_stay_held_when_two_epochs_begin_in_quick_succession() {
+    for seed in all_seeds(0..6) {
+        let (mut cluster, pids) = agreed(seed, 5);
+        let mut workers = Workers::default();
+        cluster.run_for(secs(60));
+        let others = [20, 21].map(|number| {
+            let alone = cluster.launch(Launch::numbered(number));
+            cluster.run_for(secs(3));
+            alone
+        });
+        for pid in &pids[3..] {
+            workers.start(&mut cluster, *pid, worker("jobs", 4));
+        }
+        workers.settle(&mut cluster, "jobs", secs(10));
+        let owners = workers.table("jobs").workers;
+        let held = cluster.lock(pids[3], new(None)).expect("it is valid");
+        until_held(&mut cluster, pids[3], held, 5_000).expect("the lock is free");
+        let waits = cluster.lock(pids[4], new(None)).expect("it is valid");
+
+        let addr = cluster.launched(pids[1]).addr.to_string();
+        let epoch = |cluster: &Cluster| {
+            let now = cluster.clock(pids[0]);
+            cluster.node(pids[0]).agreement(now).epoch
+        };
+        for alone in others {
+            let before = epoch(&cluster);
+            cluster.join(alone, std::slice::from_ref(&addr));
+            must(&mut cluster, secs(5), "an epoch begins", |cluster| {
+                epoch(cluster) > before
+            });
+        }
+        for _ in 0..100 {
+            workers.step(&mut cluster);
+            assert_eq!(read_for(&mut cluster, &pids[3..4], 50), [], "seed {seed}");
+        }
+        assert_eq!(workers.table("jobs").workers, owners, "seed {seed}");
+        assert_eq!(until_held(&mut cluster, pids[4], waits, 10), None);
+        workers.finish(&mut cluster);
         cluster.check();
     }
 }

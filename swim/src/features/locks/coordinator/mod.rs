@@ -377,7 +377,9 @@ impl Coordinator {
             }
         };
         let is_over = table.tenure.is_handed_over;
-        let of_last = |last: &mut Inherited| last.is_of(leading.previous, cx.family);
+        // A handover from before an earlier table of this member would lack that table's grants.
+        let last_epoch = table.tenure.first_epoch.previous();
+        let of_last = |last: &mut Inherited| last.is_of(last_epoch, cx.family);
         if let Some(last) = self.inherited.take_if(of_last) {
             for (name, expires) in table.inherit(last, cx.now) {
                 self.timers.set(Timer::Ends(name), expires.max(cx.now));

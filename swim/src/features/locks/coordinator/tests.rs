@@ -50,6 +50,7 @@ impl Coordinator {
             cx.leading = Some(Leading {
                 epoch: EPOCH,
                 previous: EPOCH.previous(),
+                family: cx.family,
                 limits: LockLimits {
                     since: Time::ZERO,
                     until: self.now + longest_lock_lease(self.lease),

@@ -41,6 +41,7 @@ impl Coordinator {
             cx.leading = Some(Leading {
                 epoch: self.epoch,
                 previous: self.epoch.previous(),
+                family: cx.family,
                 limits: LockLimits {
                     since: Time::ZERO,
                     until: self.now + LEASE,
