@@ -73,13 +73,13 @@ fn the_baseline_is_what_a_third_of_the_peers_or_most_of_the_zone_shares() {
 }
 
 #[test]
-fn one_answer_is_a_baseline_once_the_window_is_full() {
+fn one_answer_is_a_baseline_once_the_window_is_half_full() {
     let mut window = Window::default();
     window.push(Sample {
         peer_loss: Some(2),
         ..sample(0)
     });
-    for number in 1..SAMPLES {
+    for number in 1..SAMPLES / 2 {
         assert_eq!(window.baseline(at(1)), None);
         window.push(sample(number % 6));
     }
