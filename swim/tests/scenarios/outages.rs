@@ -56,6 +56,22 @@ fn short_outages_have_no_lasting_effect() {
     }
 }
 
+/// With a short `suspicion`, each holds the other as unreachable, and no third member pings them.
+#[test]
+fn neither_does_one_between_the_last_two_of_three_hosts() {
+    let mut settings = ProtocolSettings::default();
+    (settings.config.period, settings.config.suspicion) = (ms(200), ms(500));
+    for seed in all_seeds(0..20) {
+        let mut jobs = Jobs::new(seed, 3, &settings);
+        let pids = jobs.others(jobs.coordinator());
+        jobs.crash_host(pids[0]);
+        jobs.run(secs(15) + ms(seed * 50));
+        jobs.outage(&pids[1..], ms(1_900), false);
+        jobs.run(secs(5));
+        jobs.assert_no_harm(&format!("seed {seed}"));
+    }
+}
+
 #[test]
 fn neither_do_longer_ones_within_a_raised_tolerance() {
     for seed in seeds(10..20) {

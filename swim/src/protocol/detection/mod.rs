@@ -173,6 +173,7 @@ impl Detection {
         if let Some(from) = from {
             self.address.heard = Some(cx.now);
             self.contacts.note_heard(from, cx.members.rings(), cx.now);
+            self.reconnect_if_alone(from, cx);
         }
     }
 

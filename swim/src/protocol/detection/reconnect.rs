@@ -7,7 +7,7 @@ use super::probes::Purpose;
 use super::{Detection, Timer};
 use crate::agreement::Quorum;
 use crate::base::Lifecycle;
-use crate::members::Record;
+use crate::members::{Record, Status};
 use crate::runtime::{Context, ToParticipation};
 
 /// How often a voter without a quorum looks for the other voters. There are few of them, and
@@ -48,6 +48,23 @@ impl Detection {
             self.start_round(&target, Purpose::Reconnect, None, cx);
         }
         cx.emit(ToParticipation::CheckSeeds { retry_silent });
+    }
+
+    /// Pings a lost member whose datagram has arrived, if this node has no other member left.
+    ///
+    /// After an outage between the last two members, each holds the other as unreachable, and sends
+    /// it no calls. Each refutes only when it is pinged, and there is no relay to ask for that. A
+    /// lease could end before the next regular attempt.
+    pub(super) fn reconnect_if_alone(&mut self, from: &str, cx: &mut Context<'_>) {
+        let members = cx.members;
+        if cx.config.parts.verdicts
+            && members.present() == 1
+            && cx.local.lifecycle.stays()
+            && let Some(held) = members.get(from).map(|member| &member.statement)
+            && held.status == Status::Unreachable
+        {
+            self.start_round(&held.record.name, Purpose::Reconnect, None, cx);
+        }
     }
 }
 
