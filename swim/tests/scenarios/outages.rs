@@ -24,12 +24,11 @@ fn repeated_outages(seed: u64, settings: &ProtocolSettings) {
     let mut dice = Dice::of_topic(seed, "outages");
     let is_frozen = seed / 5 % 2 == 1;
     let longest = settings.outage_tolerance / 100 * 95;
-    for turn in 0..5 {
+    for windows in [0, 0, 1, 0, 6] {
         jobs.run(dice.duration(&(secs(2)..secs(5))));
-        if turn == 2 || turn == 4 {
-            // More than two in a row are a flapping link, for which a host gives up its shards.
-            jobs.run(settings.outage_tolerance.max(secs(2)) * 5);
-        }
+        // More than two in a row are a flapping link, for which a host gives up its shards. So are
+        // five within six windows of the measurement.
+        jobs.run(settings.outage_tolerance.max(secs(2)) * 5 * windows);
         let leader = jobs.coordinator();
         let mut others = jobs.others(leader);
         others.sort_by_key(|pid| is_voter(&jobs.cluster, *pid));
