@@ -7,7 +7,7 @@ use super::grouping::PAUSE;
 use super::spells::TAKEOVER;
 use super::types::{Absence, Type};
 use super::{Draft, Timed};
-use crate::history::{Cause, Condition, Millis};
+use crate::history::{Action, Cause, Condition, Millis};
 
 /// How long before this agent's first record of a failure something can be its effect.
 const HEAD_START: Millis = 1000;
@@ -21,6 +21,8 @@ enum Subject<'a> {
     Quorum,
     /// A member that was absent, and that has ended or left if the flag is set.
     Member(&'a str, bool),
+    /// A member that was absent or degraded, and not for a planned stop.
+    Faulty(&'a str),
     /// A member that was suspected, without a decision of the voters.
     Suspect(&'a str),
     App(&'a str, &'a str),
@@ -108,6 +110,9 @@ impl<'a> Index<'a> {
                     false => Subject::Member(member, false),
                 };
                 add(subject, episode.first.at, Some(until));
+                if draft.is_failure() {
+                    add(Subject::Faulty(member), episode.first.at, Some(until));
+                }
                 if matches!(
                     draft.what,
                     Type::Absence(
@@ -214,6 +219,10 @@ impl<'a> Index<'a> {
             Type::Coordinator | Type::ShardFree | Type::ShardOwned => losers
                 .find_map(|of| self.during(Subject::Member(of, false), span, PAUSE))
                 .or_else(|| quorum(PAUSE).filter(|_| !draft.from.is_empty())),
+            // The coordinator moves locks off a faulty member without any user's request.
+            Type::Action(Action::Moved) if first.user.is_none() => {
+                self.during(Subject::Faulty(&first.member), moment, 0)
+            }
             Type::Absence(_)
             | Type::Action(_)
             | Type::Operation(_)

@@ -389,6 +389,11 @@ fn describe_into(line: &mut Sentence, draft: &Draft<'_>) {
             .text("a recovery of the cluster was forced")
             .requester(first),
         Type::Action(Action::Resumed) => line.lock(first).text(" was resumed").requester(first),
+        Type::Action(Action::Moved) if draft.cause.is_some() => {
+            line.lock(first).text(" was moved from ");
+            line.name("member", Some(&first.member));
+            line.text(" to ").name("member", first.to.as_deref())
+        }
         Type::Action(Action::Moved) => (line.lock(first).text(" was moved to "))
             .name("member", first.to.as_deref())
             .requester(first),

@@ -75,3 +75,23 @@ fn a_lease_that_expires_does_not_hide_the_exit_status() {
         ["the job of lock db exited with status 7 on n1"]
     );
 }
+
+#[test]
+fn a_move_off_a_degraded_member_is_an_effect_of_its_loss() {
+    let moved = |ms, member, token: u64| {
+        let more = json!({"lock": "leader", "token": token, "to": "n1"});
+        record(ms, "lock-moved", member, more)
+    };
+    let loss = json!({"instance": 1, "loss_percent": 70});
+    let store = store_of([
+        record(0, "member-degraded", "n3", loss),
+        moved(6000, "n3", 1),
+        moved(20_000, "n2", 2),
+        of_member(40_000, "member-reachable", "n3", 1),
+        moved(90_000, "n3", 3),
+    ]);
+    let found = incidents(&store, Query::default());
+    assert_eq!(found.len(), 2, "{found:?}");
+    assert_eq!(found[1].summary, "lock leader was moved from n3 to n1");
+    assert_eq!(found[1].cause.as_ref(), Some(&found[0].id));
+}
