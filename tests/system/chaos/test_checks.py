@@ -228,6 +228,11 @@ CASES = {
         ),
         ([*DIED, account(death(summary="(host cut off)"))], [settings("h2", 2, t=9.5)], [settings("h2", 2, t=8)]),
         ([*DIED, settings("h1", 2), account(death()), problems(15)], [entry("retired", 14, "h2")], []),
+        (
+            [*DIED, settings("h1", 2), account(death()), problems(15)],
+            [{**settings("h2", 2), "is_ephemeral": True}],
+            [settings("h2", 2)],
+        ),
         (DIED, [account(death())], [account()]),
         (
             [*DIED, account(incident("restarted", 10, 19, "h2"))],
@@ -260,6 +265,11 @@ CASES = {
         ([*DIED, account(death())], [problems(15, dead=["h2"])], [problems(15, dead=["h2"], **{"service-mixed/leader": []})]),
         ([*DIED, terminated(13)], [account(death(), lost_lock(cause="x"))], [account(death())]),
         ([*DIED, terminated(13)], [account(death(), lost_lock(cause="x"))], [account(death(), lost_lock())]),
+        (
+            [*DIED, terminated(13)],
+            [account(death(), {**lost_lock(cause="x"), "type": "lock-moved"})],
+            [account(death(), {**lost_lock(), "type": "lock-moved"})],
+        ),
         (CRASHED, [account(incident("lock-failed", 10, 11, "h2", names=["leader"]))], [account()]),
         (
             [fault("outage", 1, "h2"), fault("outage", 1, "h3") | {"began": 14, "t": 15}],

@@ -86,7 +86,8 @@ class Machine:
 
     def write_settings(self) -> Path:
         is_earlier = self.binary != self.deployment.binary
-        self.record("settings", timing=self.settings.timing, is_earlier=is_earlier)
+        is_ephemeral = self.settings.is_ephemeral and not is_earlier
+        self.record("settings", timing=self.settings.timing, is_earlier=is_earlier, is_ephemeral=is_ephemeral)
         return self.host.write("muster.toml", self.settings.toml(is_earlier))
 
     def start_agent(self, has_seeds: bool = True) -> None:

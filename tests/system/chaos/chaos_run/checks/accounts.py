@@ -47,6 +47,8 @@ class Period:
     earlier: list[Disturbance]
     harms: list[Harm]
     history: list[Entry]
+    # The hosts whose last settings had `ephemeral`.
+    ephemeral: set[str]
 
     @property
     def incidents(self) -> list[Entry]:
@@ -72,7 +74,10 @@ def periods(history: list[Entry]) -> Iterator[Period]:
         faults, operations = [one for one in own if is_fault(one)], [one for one in own if not is_fault(one)]
         entries = [entry for entry in history if since <= entry["t"] <= t]
         earlier = [one for one in every if one.last < since]
-        yield Period(account, faults, operations, earlier, [one for one in found if since <= one.first <= t], entries)
+        settings = {one["host"]: one for one in having("settings", history) if one["t"] <= t}
+        ephemeral = {host for host, one in settings.items() if one.get("is_ephemeral")}
+        harmed = [one for one in found if since <= one.first <= t]
+        yield Period(account, faults, operations, earlier, harmed, entries, ephemeral)
 
 
 def invented(period: Period) -> Iterator[str]:
@@ -203,6 +208,8 @@ def omitted(period: Period) -> Iterator[str]:
         name = "leader" if job["job"] == "leader" else f"own-{job['port']}"
         types = {"shard-lost", "shard-free", "shard-owned"} if job["job"] == "shard" else {"lock-lost", "lock-failed", "crash-loop"}
         told = [one for one in period.told(name, job["t"], types) if job["host"] in one["hosts"]]
+        # A lock that leaves a faulty host in time is not lost.
+        told += [one for one in period.told(name, job["t"], {"lock-moved"}) if job["host"] in one["hosts"] and one["cause"]]
         if not told:
             yield f"the terminated {job['job']} job of {job['host']} is missing"
         elif len(period.faults) == 1 and (absence := cause_of_loss(period, job)) and not any(one["cause"] for one in told):
@@ -227,6 +234,8 @@ def unlisted(period: Period) -> Iterator[str]:
         down = {one for fault in period.faults if fault.first <= began <= fault.last for one in fault.hosts}
         # The operator's removal ends the problem.
         down -= {one["host"] for one in having("retired", period.history) if one["t"] <= answer["t"]}
+        # docs/cluster.md, "Hosts that never return": a dead member of this kind is retired immediately.
+        down -= period.ephemeral
         seen = [one for one in events if one["host"] == host and one["t"] <= answer["t"]]
         # A new instance is reachable before it is admitted.
         changes = [one for one in seen if one["type"] in ("member-dead", "member-reachable", "member-up")]

@@ -9,6 +9,7 @@ from collections.abc import Iterator, Sequence
 
 from testbed.processes import output_of
 from testbed.report import Failure, log
+from testbed.schedule import pause
 from testbed.wait import eventually
 
 from ..checks.events import instances_gone
@@ -77,7 +78,8 @@ def coexist(scene: Scene, twins: Side, joins: bool) -> None:
         log("  the second cluster rotates its key")
         with watching_keys(scene, scene.cluster.healthy()):
             output_of(*scene.dice.choice(twins).agent.command("keys", "rotate"))
-            scene.hold(2)
+            # An overlapping step could rotate this cluster's own key.
+            pause(2)
 
 
 def mistaken_join(scene: Scene, _: Victims) -> None:
