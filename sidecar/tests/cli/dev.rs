@@ -1,5 +1,7 @@
 //! Tests of `muster dev` without a terminal.
 
+use std::net::TcpListener;
+
 use muster_tests::{Running, TestDir, muster, output, signal, stdout, wait_for};
 use rustix::process::Signal;
 
@@ -53,6 +55,16 @@ impl Dev {
             .expect("the table shows the socket")
     }
 
+    /// An address from the status of an agent.
+    fn address(&self, name: &str, field: &str) -> String {
+        let socket = self.socket(name);
+        let json = stdout(&mut muster(&[
+            "status", "--output", "json", "--socket", &socket,
+        ]));
+        let status: serde_json::Value = serde_json::from_str(&json).expect("valid JSON");
+        status[field].as_str().expect("an address").to_owned()
+    }
+
     fn wait_for_row(&self, name: &str, what: &str, shown: &str) {
         let row = || self.row(name).join(" ");
         wait_for(
@@ -102,17 +114,7 @@ fn killed_agent_is_detected_and_restarted_and_quit_cleans_up() {
 #[test]
 fn the_printed_web_page_keeps_its_address_when_its_agent_restarts() {
     let mut dev = Dev::start(2);
-    let listeners = |dev: &Dev| {
-        let json = stdout(&mut muster(&[
-            "status",
-            "--output",
-            "json",
-            "--socket",
-            &dev.socket("n1"),
-        ]));
-        let status: serde_json::Value = serde_json::from_str(&json).expect("valid JSON");
-        ["http", "dns"].map(|field| status[field].as_str().expect("an address").to_owned())
-    };
+    let listeners = |dev: &Dev| ["http", "dns"].map(|field| dev.address("n1", field));
     let before = listeners(&dev);
     let page = format!("http://{}/ui/", before[0]);
     assert!(dev.running.stdout.get().contains(&page));
@@ -120,7 +122,26 @@ fn the_printed_web_page_keeps_its_address_when_its_agent_restarts() {
     dev.wait_for_row("n2", "the updated count", "1 of 2");
     dev.running.type_line("restart n1");
     dev.wait_for_row("n1", "a restarted agent", "running alive 2 of 2");
-    assert_eq!(listeners(&dev), before);
+    let shown = dev.running.stdout.get();
+    for (before, after) in before.iter().zip(listeners(&dev)) {
+        let was_taken = shown.contains(&format!("another process has taken {before}"));
+        assert_eq!(after != *before, was_taken, "{shown}");
+    }
+}
+
+#[test]
+fn an_agent_restarts_on_another_port_if_its_own_is_taken() {
+    let mut dev = Dev::start(3);
+    for field in ["addr", "dns", "http"] {
+        let before = dev.address("n3", field);
+        dev.running.type_line("kill n3");
+        dev.wait_for_row("n3", "a killed agent", "killed (9)");
+        // This fails only if a socket of another test has the port.
+        let taken = TcpListener::bind(&before);
+        dev.running.type_line("restart n3");
+        dev.wait_for_row("n3", "a restarted agent", "running alive 3 of 3");
+        assert!(dev.address("n3", field) != before || taken.is_err());
+    }
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::{Path, PathBuf};
 use std::process::{Child as Process, Command, ExitStatus, Stdio};
@@ -47,7 +47,7 @@ pub(super) struct Child {
     pub(super) log: PathBuf,
     /// The data directory, which is kept across restarts.
     data: PathBuf,
-    /// The listen address, once the agent has reported it. A restart binds the same address.
+    /// The listen address, once the agent has reported it. A restart tries the same address.
     pub(super) addr: Option<SocketAddr>,
     /// The same for its DNS listener and its web page.
     pub(super) dns: Option<SocketAddr>,
@@ -148,6 +148,17 @@ impl Child {
         self.start_count += 1;
         self.state = ProcessState::Starting;
         Ok(())
+    }
+
+    /// Forgets and returns the addresses that other processes have bound since the agent exited.
+    pub(super) fn forget_taken_addresses(&mut self) -> Vec<SocketAddr> {
+        let is_taken = |addr: &mut SocketAddr| {
+            TcpListener::bind(*addr).is_err() || UdpSocket::bind(*addr).is_err()
+        };
+        [&mut self.addr, &mut self.dns, &mut self.http]
+            .into_iter()
+            .filter_map(|addr| addr.take_if(is_taken))
+            .collect()
     }
 
     /// The `--data-dir` flag, unless the user passed `--data-dir` or `--non-voting`.

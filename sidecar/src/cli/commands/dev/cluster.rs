@@ -379,7 +379,13 @@ impl Cluster {
             "{name} ended, pid {pid}: {}",
             sidecar.child.state.describe()
         );
+        let mut restart = std::mem::take(&mut sidecar.restart_when_ended);
         if before == ProcessState::Starting {
+            // The kernel can give the ports of a killed agent to any other socket.
+            for addr in sidecar.child.forget_taken_addresses() {
+                text.push_str(&format!("; another process has taken {addr}"));
+                restart = true;
+            }
             let log_tail = sidecar.child.log_tail();
             if index == 0 && sidecar.child.start_count == 1 {
                 let error = io::Error::other(format!("{text}:\n{}", log_tail.join("\n")));
@@ -390,7 +396,6 @@ impl Cluster {
             }
             text.push_str(&format!("; its log ends with: {}", log_tail.join(" | ")));
         }
-        let restart = std::mem::take(&mut sidecar.restart_when_ended);
         self.event_log
             .record_change(&name, ProcessChange::Ended, at);
         self.event_log.note(at, text, Tone::Bad);
