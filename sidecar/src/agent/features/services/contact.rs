@@ -16,7 +16,8 @@ pub(super) struct Contact {
     standing: Option<(Instance, Option<Verdict>)>,
     /// Since when it has had that standing, a quorum and a reachable coordinator.
     since: Option<Time>,
-    lacks_records: bool,
+    /// `None` until it is needed after an update, because finding out visits every member.
+    lacks_records: Option<bool>,
 }
 
 impl Contact {
@@ -33,13 +34,16 @@ impl Contact {
         if is_in_contact {
             self.since.get_or_insert(now);
         }
-        // A member can die before it has sent its record.
-        let lacks_since = node.lacks_records_since();
-        self.lacks_records = lacks_since.is_some_and(|since| now.since(since) < 4 * SETTLING);
+        self.lacks_records = None;
     }
 
-    pub(super) fn reliable_since(&self, now: Time) -> Option<Time> {
+    pub(super) fn reliable_since(&mut self, node: &Node, now: Time) -> Option<Time> {
         let since = self.since? + SETTLING;
-        (since <= now && !self.lacks_records).then_some(since)
+        let lacks_records = *self.lacks_records.get_or_insert_with(|| {
+            // A member can die before it has sent its record.
+            let lacks_since = node.lacks_records_since();
+            lacks_since.is_some_and(|since| now.since(since) < 4 * SETTLING)
+        });
+        (since <= now && !lacks_records).then_some(since)
     }
 }

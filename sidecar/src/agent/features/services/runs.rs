@@ -3,7 +3,9 @@
 //! A run is one process. It lasts over restarts of its agent, and ends when its endpoint has
 //! vanished from the catalog for a known cause, or belongs to another process.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod table;
+
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,6 +15,7 @@ use muster_swim::{
     ServiceUpdate, State, Time,
 };
 
+use self::table::{Key, RunTable};
 use super::contact::Contact;
 use crate::agent::events::Types;
 use crate::agent::handle::Handle;
@@ -25,9 +28,6 @@ const CAUSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The least time between two reviews of the vanished endpoints.
 const REVIEW_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The member, the app and the service.
-type Key = (Name, Arc<str>, String);
-
 struct Run {
     endpoint: Endpoint,
     /// `None` while this agent has only seen it retained.
@@ -38,7 +38,7 @@ struct Run {
 
 #[derive(Default)]
 pub(in crate::agent) struct Runs {
-    all: BTreeMap<Key, Run>,
+    all: RunTable,
     vanished: BTreeSet<Key>,
     contact: Contact,
     next_review: Time,
@@ -69,7 +69,7 @@ impl Handle {
         }
         if state != CatalogState::Synchronizing && !std::mem::replace(&mut runs.is_publishing, true)
         {
-            for run in runs.all.values().filter(|run| run.is_listed()) {
+            for run in runs.all.iter().filter(|run| run.is_listed()) {
                 run.publish_listing(self);
             }
         }
@@ -78,14 +78,11 @@ impl Handle {
     /// Call this for each event about an app. Its endpoint may look the same for another process.
     pub(in crate::agent) fn review_runs(&self, member: &Name, app: &Arc<str>) {
         let runs = &mut *self.runs();
-        let first = (member.clone(), Arc::clone(app), String::new());
-        let of_app = runs.all.range(first..).map(|(key, _)| key);
-        let of_app = of_app.take_while(|key| (&key.0, &key.1) == (member, app));
-        for key in Vec::from_iter(of_app.cloned()) {
-            let run = &runs.all[&key];
-            match run.vanished {
-                Some(_) => runs.end_if_explained(&key, self),
-                None => runs.observe(run.endpoint.clone(), self),
+        let of_app = (runs.all.of_member(member)).filter(|run| run.endpoint.app == *app);
+        for key in Vec::from_iter(of_app.map(Run::key)) {
+            match runs.all.get(&key) {
+                Some(run) if run.vanished.is_none() => runs.observe(run.endpoint.clone(), self),
+                _ => runs.end_if_explained(&key, self),
             }
         }
     }
@@ -93,8 +90,12 @@ impl Handle {
     /// The endpoints that have not ended, of the services that a stream follows.
     pub(crate) fn endpoint_runs(&self, types: &Types) -> Vec<EndpointRun> {
         let runs = self.runs();
-        let wanted = runs.all.iter().filter(|(key, _)| types.has_service(&key.2));
-        wanted.map(|(_, run)| run.describe()).collect()
+        let is_wanted = |run: &&Run| types.has_service(&run.endpoint.service.name);
+        runs.all
+            .iter()
+            .filter(is_wanted)
+            .map(Run::describe)
+            .collect()
     }
 }
 
@@ -102,13 +103,17 @@ impl Runs {
     fn apply(&mut self, update: &ServiceUpdate, handle: &Handle) {
         let endpoints = update.listing.iter().flat_map(|listing| &listing.endpoints);
         let present = BTreeSet::from_iter(endpoints.clone().map(|one| (&one.member, &one.app)));
-        let is_gone = |key: &&Key| key.2 == update.name && !present.contains(&(&key.0, &key.1));
+        let is_gone = |run: &&Run| {
+            let endpoint = &run.endpoint;
+            endpoint.service.name == update.name
+                && !present.contains(&(&endpoint.member, &endpoint.app))
+        };
         let gone: Vec<Key> = match &update.members {
             Some(members) => {
-                let keys = members.iter().flat_map(|member| self.keys_of(member));
-                keys.filter(is_gone).cloned().collect()
+                let runs = members.iter().flat_map(|member| self.all.of_member(member));
+                runs.filter(is_gone).map(Run::key).collect()
             }
-            None => self.all.keys().filter(is_gone).cloned().collect(),
+            None => self.all.iter().filter(is_gone).map(Run::key).collect(),
         };
         for key in gone {
             self.vanish(key, handle);
@@ -116,15 +121,6 @@ impl Runs {
         for endpoint in endpoints {
             self.observe(endpoint.clone(), handle);
         }
-    }
-
-    fn keys_of<'a>(&'a self, member: &'a Name) -> impl Iterator<Item = &'a Key> {
-        let later = self
-            .all
-            .range((member.clone(), Arc::default(), String::new())..);
-        later
-            .map(|(key, _)| key)
-            .take_while(move |key| key.0 == *member)
     }
 
     fn observe(&mut self, endpoint: Endpoint, handle: &Handle) {
@@ -149,7 +145,7 @@ impl Runs {
         if self.is_publishing && run.is_listed() != earlier.is_some_and(|run| run.is_listed()) {
             run.publish_listing(handle);
         }
-        self.all.insert(key, run);
+        self.all.insert(run);
     }
 
     fn vanish(&mut self, key: Key, handle: &Handle) {
@@ -173,7 +169,7 @@ impl Runs {
         };
         let member = handle.read(|node| node.member(key.0.as_str()));
         let cause = run.take_ending(member.as_ref()).or_else(|| {
-            let since = self.contact.reliable_since(now)?;
+            let since = handle.read(|node| self.contact.reliable_since(node, now))?;
             run.cause_of_absence(member.as_ref(), since, now)
         });
         if let Some(cause) = cause {
