@@ -57,8 +57,8 @@ def start_requests(cluster: Muster, host: Host, jobs: int, gate: Path) -> Proces
 
 CLIENTS = {"HTTP API": start_requests, "`muster lock`": start_crontab}
 
-# Each wrapper is a process on every host. With many more, the table would show how fast two cores start processes.
-JOBS = {"HTTP API": 1000, "`muster lock`": 200}
+# Each wrapper is a process on every host. With twice as many, some wait for one of two cores until their lease ends.
+JOBS = {"HTTP API": 1000, "`muster lock`": 100}
 
 
 def lines(hosts: list[Host], name: str) -> list[str]:

@@ -8,8 +8,9 @@ from testbed.report import Failure
 from .crowd import CLUSTER, Address, Member
 from .wire import Call, Frame, Reader, blob, frame, numbers, sequence, take_frame, texts
 
-GREETING = 1 << 62
-WANT, RENEW = 0, 1
+# The marker of a greeting at version 8.
+GREETING = 1 << 62 | 2
+WANT, RENEW = 21, 1
 STAND, RENEWED = 2, 3
 
 
@@ -52,8 +53,9 @@ class Holder:
         return Reader(outcome.blob())
 
     def acquire(self, count: int) -> bool:
-        wants = (texts(f"tenant-{self.member.name}-{at}") + numbers(at, 0, 0, 0, 0, 0, 0) for at in range(count))
-        response = self.call(numbers(WANT) + self.requester + sequence(wants))
+        terms, is_drained = numbers(0, 0, 0, 0, 0), numbers(0)
+        wants = (texts(f"tenant-{self.member.name}-{at}") + numbers(at, 0, 0, 0, 0, 0, 0) + terms for at in range(count))
+        response = self.call(numbers(WANT) + self.requester + is_drained + sequence(wants))
         if response.number() != STAND:
             return False
         _lease, stands = response.number(), response.number()

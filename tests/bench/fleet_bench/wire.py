@@ -1,4 +1,4 @@
-"""The parts of the unencrypted wire format that a simulated member needs. They are the same in all releases since 0.3."""
+"""The parts of the unencrypted wire format that a simulated member needs. They are those of version 8."""
 
 from __future__ import annotations
 

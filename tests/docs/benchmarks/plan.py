@@ -71,7 +71,7 @@ def measurements(smoke: bool) -> list[Measurement]:
         Measurement("half-broken", 240, [["tests/bench/half-broken" + " --seconds 10" * smoke]]),
         Measurement("slow-links", 430, [[f"{ONE_RELEASE} tests/bench/slow-links --parts slow" + " --smoke" * smoke]]),
         Measurement("slow-disks", 260, [["tests/bench/busy-hosts --parts disks" + " --smoke" * smoke]]),
-        Measurement("cron", 720, [[f"{ONE_RELEASE} tests/bench/busy-hosts --parts cron" + " --smoke" * smoke]]),
+        Measurement("cron", 400, [[f"{ONE_RELEASE} tests/bench/busy-hosts --parts cron" + " --smoke" * smoke]]),
         Measurement("stalls", 150, [["tests/bench/busy-hosts --parts stalls" + " --smoke" * smoke]]),
         Measurement(
             "failover",
@@ -95,7 +95,8 @@ def measurements(smoke: bool) -> list[Measurement]:
                 ),
             ],
         ),
-        Measurement("idle", 400, [[peers("idle", "muster,serf", members=150)]]),
+        # Serf still gossips about the joins for some time after all members agree.
+        Measurement("idle", 700, [[peers("idle", "muster,serf", settle=45, members=150)]]),
         Measurement("faults", 150, [[peers("loss,stopped,incoming,outgoing", "serf,muster", 6, 6, members=30)]]),
         Measurement(
             "calls",
@@ -109,8 +110,8 @@ def measurements(smoke: bool) -> list[Measurement]:
         ),
         Measurement("fleet", 1350, [["MUSTER_EARLIER= tests/bench/fleet" + " --smoke" * smoke]]),
         Measurement("many-locks", 180, [["tests/bench/footprint --parts locks" + " --smoke" * smoke]]),
-        Measurement("thousand", 240, [["tests/bench/thousand" + " --members 10 --failures 1 --settle 3" * smoke]]),
-        Measurement("services", 170, [[f"tests/system/services/run speed --repetitions {REPETITIONS}"]]),
+        Measurement("thousand", 420, [["tests/bench/thousand" + " --members 10 --failures 1 --settle 3" * smoke]]),
+        Measurement("services", 240, [[f"tests/system/services/run speed --repetitions {REPETITIONS}"]]),
         Measurement("killed-peer", 150, [["tests/bench/killed-peer" + " --kills 2" * smoke]]),
         Measurement("registration", 120, [[f"tests/system/services/run propagation --repetitions {REPETITIONS}"]]),
         Measurement("shards", 150, [[f"tests/system/shards/run speed --repetitions {REPETITIONS}"]]),

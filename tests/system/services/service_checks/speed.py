@@ -21,7 +21,7 @@ from .queries import DNS_PORT
 
 # Services on each of the five hosts. With one backend on each, the cluster has 100 endpoints.
 FILLERS = 19
-KILLS = 3
+KILLS = 10
 POLL = 0.002
 
 # How long an endpoint is observed after its agent received SIGTERM: less than `restart_grace`.
