@@ -36,9 +36,9 @@ def check_second_cluster(history: list[Entry]) -> Iterator[Violation]:
 
 
 def check_keys(history: list[Entry]) -> Iterator[Violation]:
-    """A host may still drop the old key of its own cluster's last rotation."""
+    """A host may still retire or drop the old key of its own cluster's last rotation."""
     for entry in having("keys", history):
-        before, after = entry["before"], entry["after"]
+        before, after = ([line.split()[0] for line in entry[when]] for when in ("before", "after"))
         if after[:1] != before[:1] or not set(after) <= set(before):
             yield Violation(entry["t"], "separate clusters", f"the key file of {entry['host']} has changed")
 

@@ -65,6 +65,11 @@ def watching_keys(scene: Scene, side: Side) -> Iterator[None]:
             scene.record("keys", host=host.name, before=keys, after=keys_of(host))
 
 
+def await_one_key(side: Side) -> None:
+    """An agent that has just restarted rotates its key alone. The others adopt that key after the command has ended."""
+    eventually(lambda: len({keys_of(one.host)[0] for one in side}) <= 1, "the same key on all hosts", RECOVERY)
+
+
 def coexist(scene: Scene, twins: Side, joins: bool) -> None:
     machines, rotates = scene.cluster.healthy(), scene.dice.random() < 0.6
     with watching_keys(scene, [*machines, *twins]):
@@ -76,6 +81,7 @@ def coexist(scene: Scene, twins: Side, joins: bool) -> None:
         scene.hold()
     if rotates:
         log("  the second cluster rotates its key")
+        await_one_key(scene.cluster.healthy())
         with watching_keys(scene, scene.cluster.healthy()):
             output_of(*scene.dice.choice(twins).agent.command("keys", "rotate"))
             # An overlapping step could rotate this cluster's own key.
