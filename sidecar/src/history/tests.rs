@@ -1,6 +1,7 @@
 //! The incidents that records lead to.
 
 mod ids;
+mod restarts;
 mod runs;
 mod storage;
 mod types;
@@ -211,27 +212,6 @@ fn a_death_belongs_to_a_lost_quorum_if_the_member_returns_with_that() {
     assert!(has_cause(5210, 5400));
     assert!(!has_cause(5210, 600_000));
     assert!(!has_cause(3000, 5400));
-}
-
-#[test]
-fn members_that_restart_together_are_one_incident_with_or_without_a_verdict() {
-    let store = store_of([
-        of_member(1000, "member-suspect", "n2", 1),
-        of_member(1000, "member-suspect", "n3", 1),
-        record(
-            5000,
-            "member-dead",
-            "n2",
-            json!({"instance": 1, "cause": "replaced"}),
-        ),
-        of_member(5000, "member-up", "n2", 2),
-        of_member(5500, "member-up", "n3", 2),
-    ]);
-    let found = summaries(&store, Query::default());
-    assert!(
-        found.len() == 1 && found[0].contains("n2 and n3"),
-        "{found:?}"
-    );
 }
 
 #[test]
@@ -543,19 +523,6 @@ fn a_verdict_just_before_the_end_of_a_partition_makes_one_incident() {
     assert_eq!(found(4900), summaries(&voter, Query::default()));
     // An agent that was connected keeps the times of its own clock.
     assert_eq!(found(3000).len(), 2);
-}
-
-#[test]
-fn a_crash_soon_after_a_graceful_restart_is_an_incident() {
-    let store = store_of([
-        of_member(0, "member-left", "n1", 1),
-        of_member(400, "member-up", "n1", 2),
-        record(3000, "agent-crashed", "n1", json!({"instance": 3, "id": 1})),
-        of_member(3200, "member-up", "n1", 3),
-    ]);
-    let found = incidents(&store, Query::default());
-    let types: Vec<&str> = found.iter().map(|incident| &*incident.what).collect();
-    assert_eq!(types, ["restarted"]);
 }
 
 /// A member restarts gracefully, and then leaves. An agent that was cut off hears of both at once.

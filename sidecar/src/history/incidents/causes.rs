@@ -143,11 +143,10 @@ impl<'a> Index<'a> {
                 let group = first.record.group.as_deref().unwrap_or_default();
                 add(Subject::Group(group), first.began(), draft.end);
             } else if draft.what == Type::Absence(Absence::Restarted) && draft.episodes.is_empty() {
-                add(
-                    Subject::Member(&first.record.member, false),
-                    first.at,
-                    draft.end,
-                );
+                for &crash in &draft.own {
+                    let member = Subject::Member(&crash.record.member, false);
+                    add(member, crash.at, Some(crash.at));
+                }
             }
         }
         Index(index)

@@ -19,7 +19,7 @@ const BUSY_LOCK: Millis = 1000;
 const ONE_EXPIRY: Millis = 500;
 
 /// Such an incident of several members lasts at most this long.
-const LONGEST: Millis = 60_000;
+pub(super) const LONGEST: Millis = 60_000;
 
 /// The type of an incident, its subject, and what else its records have in common.
 type Key<'a> = (Type, Option<&'a str>, Likeness<'a>);

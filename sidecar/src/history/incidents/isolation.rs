@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::episodes::Episode;
-use super::grouping::PAUSE;
+use super::grouping::{LONGEST, PAUSE};
 use super::spells::TAKEOVER;
 use super::types::{Absence, Type};
 use super::{Draft, Timed};
@@ -315,8 +315,20 @@ fn add_crash<'a>(all: &mut Vec<Draft<'a>>, crash: &'a Timed) {
         });
         has_ended_it && !draft.is_merged && !draft.is_belief()
     };
-    match all.iter().position(is_seen) {
-        Some(at) => all[at].related.push(crash),
+    if let Some(at) = all.iter().position(is_seen) {
+        return all[at].related.push(crash);
+    }
+    // Members that fail together have no witness, so each reports its own crash.
+    let continues = |draft: &&mut Draft<'_>| {
+        draft.first().kind == Kind::AgentCrashed
+            && crash.at <= (draft.last().at + PAUSE).min(draft.first().at + LONGEST)
+            && draft.own.iter().all(|record| record.member != crash.member)
+    };
+    match all.last_mut().filter(continues) {
+        Some(draft) => {
+            draft.own.push(crash);
+            draft.end = Some(crash.at);
+        }
         None => all.push(Draft {
             own: vec![crash],
             end: Some(crash.at),
