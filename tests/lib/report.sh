@@ -26,10 +26,12 @@ count() {
     echo "$ok $bad"
 }
 
-# Prints the names of the failed tests in a log.
+# Prints the names of the failed tests in a log, and the first of their messages. CI may keep only the end of the output.
 failures() {
-    sed 's/\x1b\[[0-9;]*m//g; s/^ *//' "$1" |
-        grep -E '^(FAIL|TIMEOUT|ABORT|SIG[A-Z]+) +\[|^(FAILED|ERROR) [a-z]' | sort -u | head -50
+    local text
+    text=$(sed 's/\x1b\[[0-9;]*m//g; s/^ *//' "$1")
+    grep -E '^(FAIL|TIMEOUT|ABORT|SIG[A-Z]+) +\[|^(FAILED|ERROR) [a-z]' <<<"$text" | sort -u | head -50
+    grep -E -m 3 -A 6 '^FAILED js::|^--- FAIL: |^E  |^thread .* panicked at ' <<<"$text" | cut -c 1-1000 | sed 's/^/    /'
 }
 
 # Prints `SECONDS STEP TEST` for each test that nextest, pytest, Go or Node.js has timed.
