@@ -234,10 +234,17 @@ fn four_short_outages_degrade_nobody() {
 
 #[test]
 fn a_link_that_keeps_flapping_degrades_its_host_unless_all_links_do() {
-    for seed in seeds_for_cases(0..60, 6) {
-        let (down, period) = [(1_500, 5_000), (1_000, 4_000), (1_800, 8_000)][seed as usize % 3];
+    // The last link is down too little for the loss alone to degrade its host.
+    let links = [
+        (1_500, 5_000),
+        (1_000, 4_000),
+        (1_800, 8_000),
+        (1_200, 8_000),
+    ];
+    for seed in seeds_for_cases(0..60, 8) {
+        let (down, period) = links[seed as usize % 4];
         let mut site = Site::new(seed, 7, 0);
-        let (victim, began) = (site.pids[seed as usize / 3 % 2], site.cluster.now());
+        let (victim, began) = (site.pids[seed as usize / 4 % 2], site.cluster.now());
         for _ in 0..7 {
             site.cluster.set_silent(&site.pids, true);
             site.run(ms(down));
@@ -444,21 +451,26 @@ fn a_degraded_member_gets_what_no_better_one_wants() {
 
 #[test]
 fn a_holder_that_can_only_send_delays_its_successor_by_about_a_second() {
-    let pause = |fault| {
+    let pause = |sends_for| {
         let mut site = Site::new(1, 7, 6);
         let began = site.cluster.now();
-        site.suffer(site.pids[6], fault, ms(100));
+        site.suffer(site.pids[6], Fault::Loss(100, 0), sends_for);
+        site.suffer(site.pids[6], Fault::Loss(100, 100), ms(100));
         while site.stops.len() < 2 || !site.runs_all_jobs() {
             assert!(site.cluster.now() < began + secs(20), "the jobs move");
             site.run(ms(50));
         }
         site.cluster.now().since(began)
     };
-    let (silent, deaf) = (pause(Fault::Loss(100, 100)), pause(Fault::Loss(100, 0)));
-    assert!(
-        deaf < silent + ms(1_400),
-        "{deaf:?}, and {silent:?} if it is silent"
-    );
+    let silent = pause(ms(0));
+    // If the host falls silent before its lease ends, its release does not arrive either.
+    for sends_for in [ms(1_000), ms(2_500), ms(4_000)] {
+        let deaf = pause(sends_for);
+        assert!(
+            deaf <= silent + ms(1_400),
+            "{deaf:?} if it sends for {sends_for:?}, and {silent:?} if it is silent"
+        );
+    }
 }
 
 #[test]

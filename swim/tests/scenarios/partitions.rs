@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use muster_swim::sim::{Cluster, Launch, Pid};
-use muster_swim::{Config, State};
+use muster_swim::{Config, Quorum, State};
 
 use crate::support::*;
-use crate::verdicts::{agreed_with_three_voters, coordinator, voters};
+use crate::verdicts::{agreed_with_three_voters, coordinator, quorum, voters};
 
 #[test]
 fn a_partition_of_seconds_heals() {
@@ -376,7 +376,30 @@ fn voters_with_new_addresses_find_each_other_once_dns_is_updated() {
     assert!(took[19] < secs(4), "{took:?}");
 }
 
-/// The voters restart with their data directories but without seeds, so they only know each other.
+/// The restarted voters try a few of their stored members, but nearly all of those have failed.
+#[test]
+fn the_last_non_voting_member_finds_the_restarted_voters() {
+    for seed in all_seeds(0..10) {
+        let (mut cluster, pids) = agreed_with_three_voters(seed, 20);
+        let who = cluster.node(pids[0]).agreement(cluster.clock(pids[0]));
+        let votes = |pid: &Pid| who.voters.contains(&cluster.launched(*pid).name);
+        let (voting, others): (Vec<Pid>, Vec<Pid>) = pids.into_iter().partition(votes);
+        for pid in voting.iter().chain(&others[1..]) {
+            cluster.crash(*pid);
+        }
+        cluster.run_for(secs(60));
+        for pid in &voting {
+            let mut launch = cluster.launched(*pid).clone();
+            launch.seeds.clear();
+            cluster.launch(launch);
+        }
+        must(&mut cluster, secs(4), "it has a quorum again", |cluster| {
+            quorum(cluster, others[0]) == Quorum::Held
+        });
+    }
+}
+
+/// The voters restart with their data directories but without seeds.
 #[test]
 fn non_voting_members_find_the_restarted_voters() {
     let mut took = Vec::new();

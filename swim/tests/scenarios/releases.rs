@@ -126,6 +126,23 @@ fn a_removed_member_of_the_previous_release_returns_only_after_a_downgrade() {
     assert_eq!(refused(cluster), []);
 }
 
+/// The peers' records can arrive before the cut that lowers the version.
+#[test]
+fn a_member_that_has_missed_the_downgrade_refuses_no_peer_while_it_catches_up() {
+    for seed in seeds(0..40) {
+        let (mut cluster, pids) = agreed_with(seed, 7, Launch::numbered);
+        cluster.crash_host(pids[6]);
+        cluster.run_for(secs(10));
+        downgrade(&mut cluster, pids[0]);
+        for pid in &pids[..6] {
+            restart_as(&mut cluster, *pid, true);
+        }
+        let late = restart_as(&mut cluster, pids[6], false);
+        assert!(cluster.is_unanimous());
+        assert_eq!(cluster.node(late).stats().dropped.version, 0, "seed {seed}");
+    }
+}
+
 #[test]
 fn a_member_that_has_missed_the_downgrade_follows_members_of_the_previous_release() {
     let (mut cluster, pids) = agreed_with(1, 4, Launch::numbered);

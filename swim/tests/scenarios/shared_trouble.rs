@@ -391,8 +391,7 @@ fn restart_some(cluster: &mut Cluster, pids: &mut Vec<Pid>) {
 /// Each host has stored its records and its view at a different time.
 #[test]
 fn after_a_power_failure_all_report_the_instance_that_died() {
-    // With the further seeds, a former voter has the record of an earlier instance.
-    for seed in seeds(1_000..1_100).into_iter().chain([44, 75]) {
+    for seed in seeds(1_000..1_100) {
         // A long record arrives after the verdict.
         let filler = "x".repeat(seed as usize % 2 * (limits::TAGS_BYTES - 1));
         let (mut cluster, mut pids) = agreed_with(seed, 4 + seed as usize % 3, |at| {
@@ -520,6 +519,39 @@ fn after_a_restart_of_all_agents_each_worker_is_answered_with_the_election() {
                     .any(|of| matches!(of.3, WorkerUpdate::Held { .. })),
                 "{pid:?}: {updates:?}"
             );
+        }
+    }
+}
+
+/// The former voter was off when it lost its slot, so it has not deleted its stored records.
+#[test]
+fn a_former_voter_does_not_report_the_earlier_instance_that_it_has_stored() {
+    for seed in seeds(0..20) {
+        // A long record arrives after the verdict.
+        let filler = "x".repeat(limits::TAGS_BYTES - 1);
+        let (mut cluster, mut pids) = agreed_with(seed, 7, |at| {
+            let mut launch = Launch::numbered(at);
+            launch.tags = Tags::new([("f", &filler)]).expect("they fit");
+            launch
+        });
+        let agreement = cluster.node(pids[0]).agreement(cluster.clock(pids[0]));
+        pids.sort_by_key(|pid| agreement.voters.contains(&cluster.launched(*pid).name));
+        let former = pids.pop().expect("there are voters");
+        cluster.run_for(secs(15));
+        cluster.crash_host(former);
+        cluster.run_for(secs(60));
+        let lost = restart(&mut cluster, &[pids.remove(0)])[0];
+        cluster.run_for(secs(15));
+        cluster.crash_host(lost);
+        pids.push(former);
+        pids.iter().for_each(|pid| cluster.crash_host(*pid));
+        let pids = Vec::from_iter(pids.iter().map(|pid| cluster.restart(*pid)));
+        must(&mut cluster, secs(60), "all list it as dead", |cluster| {
+            all_see_state(cluster, &pids, &[lost], State::Dead)
+        });
+        let instance = cluster.node(lost).identity().instance;
+        for pid in &pids {
+            assert_eq!(reported_removals(&cluster, *pid, lost), [instance]);
         }
     }
 }

@@ -252,10 +252,11 @@ fn the_cluster_recovers_from_disk_after_all_processes_crash() {
     }
 }
 
+/// A voter also tries a few other stored members. Among so many, those are seldom the voters.
 #[test]
 fn restarted_voters_find_each_other_at_their_stored_addresses() {
     for seed in seeds(0..10) {
-        let (mut cluster, pids) = agreed_with_three_voters(seed, 5);
+        let (mut cluster, pids) = agreed_with_three_voters(seed, 20);
         let known = cluster.node(pids[0]).agreement(cluster.clock(pids[0]));
         let votes = |pid: &&Pid| known.voters.contains(&cluster.launched(**pid).name);
         let voting: Vec<Pid> = pids.iter().filter(votes).copied().collect();

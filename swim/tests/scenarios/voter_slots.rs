@@ -120,7 +120,7 @@ fn a_wiped_voter_is_replaced_without_a_moment_of_fewer_voters() {
 
 #[test]
 fn a_host_that_was_off_while_all_voters_were_replaced_votes_again() {
-    for seed in seeds_for_cases(0..20, 2) {
+    for seed in seeds_for_cases(0..20, 4) {
         // With four hosts, the one that is off has never voted.
         let (mut cluster, mut pids) = agreed(seed, 3 + seed as usize % 2);
         let away = pids.pop().expect("there are several");
@@ -139,6 +139,14 @@ fn a_host_that_was_off_while_all_voters_were_replaced_votes_again() {
             cluster.run_for(secs(5));
             cluster.retire(old);
             cluster.run_for(secs(5));
+        }
+        // A restart discards the signed cuts that lead from the old voters to the new ones.
+        if seed % 4 >= 2 {
+            for pid in cluster.up() {
+                cluster.crash(pid);
+                cluster.restart(pid);
+            }
+            must(&mut cluster, secs(30), "two agree", Cluster::is_unanimous);
         }
         let back = cluster.launch(machine(cluster.launched(away).clone()));
         let is_whole = |cluster: &Cluster| cluster.is_unanimous() && tolerance(cluster) == Some(1);

@@ -1,6 +1,6 @@
 use super::*;
 use crate::base::{Time, limits};
-use crate::history::{CatchUp, History, Signature};
+use crate::history::{CatchUp, History, Signature, StateUpdate, Version};
 
 fn history() -> History {
     History::new(genesis())
@@ -196,4 +196,26 @@ fn only_the_latest_cases_are_kept() {
     assert_eq!(kept.len(), limits::FILES);
     assert_eq!(kept.first().map(|file| file.3), Some(most));
     assert_eq!(kept.last().map(|file| file.3), Some(1));
+}
+
+/// The member may run the previous release, which cannot apply the cuts of the later version.
+#[test]
+fn a_member_that_has_missed_an_upgrade_and_a_downgrade_gets_the_roster() {
+    let mut history = history();
+    for number in [limits::PROTOCOL, limits::OLDEST_PROTOCOL] {
+        let update = StateUpdate {
+            version: Some(Version {
+                number,
+                is_held: false,
+            }),
+            ..StateUpdate::default()
+        };
+        apply(
+            &mut history,
+            Cut::of(vec![up(&format!("v{number}"), 1)], &update),
+        );
+    }
+    apply(&mut history, numbered(6));
+    assert_eq!(catch_up(&history, 0), "roster");
+    assert_eq!(catch_up(&history, 2), "1 from 7");
 }

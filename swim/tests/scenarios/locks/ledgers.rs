@@ -129,12 +129,13 @@ fn a_ledger_is_lost_after_a_power_failure_until_it_is_written_or_deleted() {
 
 #[test]
 fn the_ledger_of_a_free_lock_survives_many_rolling_restarts() {
-    for count in [2, 3] {
+    // A member that leaves hands its copies over. After a crash, another holder forwards them.
+    for (count, leaves) in [(2, [true; 2]), (3, [true, false]), (3, [false; 2])] {
         let (mut cluster, mut pids) = formed(1, count);
         assert_eq!(turn(&mut cluster, pids[1], write("1")), EMPTY);
         for at in 0..60 {
             let pid = &mut pids[at % count];
-            if at % 2 == 0 || count == 2 {
+            if leaves[at % 2] {
                 cluster.leave(*pid)
             } else {
                 cluster.crash(*pid)

@@ -134,10 +134,7 @@ fn a_pause_and_its_end_survive_an_immediate_crash_of_the_only_agent() {
         while cluster.take_lock_answer(pid, ticket).is_none() {
             cluster.run_for(ms(1));
         }
-        // The program gets a secret only with a notification.
-        if next_news(&mut cluster, pid, holder.id, 3).is_some() {
-            holder.secret = cluster.node(pid).lock_secret(holder.id).expect("held");
-        }
+        next_news(&mut cluster, pid, holder.id, 3).expect("the holder is notified immediately");
         cluster.crash(pid);
         pid = cluster.restart(pid);
         let Some(LockUpdate::Held { lock, until, .. }) = resume(&mut cluster, pid, &holder) else {
