@@ -31,7 +31,11 @@ failures() {
     local text
     text=$(sed 's/\x1b\[[0-9;]*m//g; s/^ *//' "$1")
     grep -E '^(FAIL|TIMEOUT|ABORT|SIG[A-Z]+) +\[|^(FAILED|ERROR) [a-z]' <<<"$text" | sort -u | head -50
-    grep -E -m 3 -A 6 '^FAILED js::|^--- FAIL: |^E  |^thread .* panicked at ' <<<"$text" | cut -c 1-1000 | sed 's/^/    /'
+    {
+        grep -E -m 3 -A 6 '^FAILED js::|^--- FAIL: |^E  |^thread .* panicked at ' <<<"$text"
+        grep -E -m 20 '^([0-9.]+ s +)?FAILED: ' <<<"$text"
+        grep -E -m 3 -B 6 '^[A-Za-z_.]*(Error|Exception|Failure|Expired): ' <<<"$text"
+    } | cut -c 1-1000 | sed 's/^/    /'
 }
 
 # Prints `SECONDS STEP TEST` for each test that nextest, pytest, Go or Node.js has timed.

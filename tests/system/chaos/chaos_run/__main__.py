@@ -75,7 +75,7 @@ def main() -> int:
     (folder / "report.html").write_text(report.page(f"Seed {options.seed}", history, found, began))
     print(report.excuses(history))
     for violation in found[:19] + found[19:][-1:]:
-        print(f"{violation.t - began:.1f} s: {violation.rule}: {violation.detail}")
+        print(f"FAILED: seed {options.seed} at {violation.t - began:.1f} s: {violation.rule}: {violation.detail}")
     print(f"{report.summary(history)}: {len(found)} violations. The report is {folder / 'report.html'}")
     return 1 if found else 0
 
