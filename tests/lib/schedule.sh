@@ -8,7 +8,9 @@ readonly COMPUTING=(core lint scenarios doctests model)
 readonly WAITING=(agent go ui servers async slow conformance node python examples sanitizer registration ffi promises)
 
 # These follow one at a time, because other real processes could delay theirs. All remaining steps run last, and alone.
-readonly SENSITIVE=(cluster chaos)
+# That includes `chaos`: each of its programs has a session, and a kernel that groups sessions gives that no more CPU
+# time than the session of the computing steps, whatever their niceness.
+readonly SENSITIVE=(cluster)
 
 # Prints the names of the functions that install the tools of these steps.
 needs_of() { declare -F "${@/#/needs_}"; }
