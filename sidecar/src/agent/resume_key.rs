@@ -7,7 +7,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use blake2::Blake2sMac256;
-use blake2::digest::Mac;
+use blake2::digest::{KeyInit, Mac};
 use zeroize::Zeroizing;
 
 use super::state_file::{self, Found, Lasts, Location};

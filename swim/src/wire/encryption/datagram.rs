@@ -1,6 +1,6 @@
 //! Encryption and decryption of datagrams.
 
-use chacha20poly1305::{AeadInPlace, Tag, XNonce};
+use chacha20poly1305::AeadInOut;
 
 use super::Crypto;
 use crate::base::limits;
@@ -49,7 +49,7 @@ impl Crypto {
         let (_, body) = datagram.split_at_mut(HEAD_BYTES);
         let tag = key
             .datagrams
-            .encrypt_in_place_detached(XNonce::from_slice(&nonce), &associated, body)
+            .encrypt_inout_detached(&nonce.into(), &associated, body.into())
             .expect("a datagram is shorter than the cipher allows");
         datagram.extend_from_slice(&tag);
     }
@@ -95,10 +95,10 @@ impl Crypto {
             plain.clear();
             plain.push(VERSION);
             plain.extend_from_slice(body);
-            let (nonce, tag) = (XNonce::from_slice(nonce), Tag::from_slice(tag));
+            let buffer = (&mut plain[1..]).into();
             let decrypted =
                 key.datagrams
-                    .decrypt_in_place_detached(nonce, &associated, &mut plain[1..], tag);
+                    .decrypt_inout_detached(nonce.into(), &associated, buffer, tag.into());
             if decrypted.is_ok() {
                 return Ok(Some(Origin {
                     sender,

@@ -182,7 +182,7 @@ impl Derived {
         let datagrams = key.derive("muster datagrams");
         Derived {
             id: key.id(),
-            datagrams: <XChaCha20Poly1305 as chacha20poly1305::KeyInit>::new((&*datagrams).into()),
+            datagrams: XChaCha20Poly1305::new((&*datagrams).into()),
             streams: key.derive("muster streams"),
         }
     }
