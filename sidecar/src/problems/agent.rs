@@ -160,7 +160,7 @@ pub(crate) fn of_client_limit(limit: &str, text: String) -> OpenProblem {
 }
 
 pub(crate) fn of_store_user((id, user): (String, StoreUser)) -> OpenProblem {
-    let advice = "Muster has neither, so the program may run with its defaults. Point it to Consul \
+    let advice = "Muster has neither, so these requests fail. Point it to Consul \
                   or another store. If it needs no key, run `muster problems --dismiss ID` on this \
                   host";
     let mut sentence = Sentence::default();

@@ -95,8 +95,9 @@ fn consuls_api_has_an_index_per_service_and_refuses_what_it_cannot_answer() {
     assert_eq!(statuses("passing"), ["passing"]);
 
     let refusals = [
-        ("GET /v1/session/list", 501, "does not serve"),
-        ("GET /v1/kv/x?recurse", 404, ""),
+        ("GET /v1/session/list", 501, "no sessions"),
+        ("GET /v1/kv/x?recurse", 501, "no KV store"),
+        ("GET /v1/query", 501, "does not serve"),
         ("GET /v1/catalog/services?consistent", 200, "web"),
         ("PUT /v1/agent/service/register", 405, "read-only"),
         (

@@ -300,8 +300,8 @@ fn a_program_that_needs_the_store_is_a_problem_until_it_is_dismissed() {
     let agent = start(&dir, "127.0.0.1");
     let address = agent.status_field("consul_http");
     for (request, status) in [
-        ("GET /v1/kv/shop/url?token=secret", 404),
-        ("GET /v1/kv/shop/other", 404),
+        ("GET /v1/kv/shop/url?token=secret", 501),
+        ("GET /v1/kv/shop/other", 501),
         ("PUT /v1/session/create", 405),
     ] {
         assert_eq!(

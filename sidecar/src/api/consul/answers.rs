@@ -50,13 +50,6 @@ impl<'a> Answers<'a> {
         let snapshot = self.snapshot;
         let document = match route {
             Route::Agent(route) => return self.about_agent(route),
-            Route::Store => {
-                return Ok(Answer {
-                    status: StatusCode::NOT_FOUND,
-                    media_type: None,
-                    ..Answer::json(Vec::new())
-                });
-            }
             Route::Connect => b"[]".to_vec(),
             Route::Leader => encode(
                 &snapshot

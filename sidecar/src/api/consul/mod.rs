@@ -210,12 +210,10 @@ impl Consul {
             ] {
                 headers.insert(name, HeaderValue::from_static(value));
             }
-            if !matches!(route, Route::Store) {
-                headers.insert(
-                    "x-consul-effective-consistency",
-                    HeaderValue::from_static(consistency),
-                );
-            }
+            headers.insert(
+                "x-consul-effective-consistency",
+                HeaderValue::from_static(consistency),
+            );
         }
         Ok(response)
     }

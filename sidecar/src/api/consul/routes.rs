@@ -3,6 +3,7 @@
 use hyper::StatusCode;
 
 use super::query::Refusal;
+use super::store_users::needs_store;
 use crate::api::request::query::decode;
 use crate::catalog::Snapshot;
 
@@ -23,8 +24,6 @@ pub(super) enum Route {
     HealthState(String),
     /// The proxies of a service mesh, of which there are none.
     Connect,
-    /// The key-value store, which is empty.
-    Store,
 }
 
 /// The routes about this member.
@@ -70,7 +69,6 @@ impl Route {
             ["health", "checks", service] => Route::HealthChecks(name(service)?),
             ["health", "node", node] => Route::HealthNode(name(node)?),
             ["health", "state", state] => Route::HealthState(name(state)?),
-            ["kv", _, ..] => Route::Store,
             _ => return Err(not_served(path)),
         })
     }
@@ -79,7 +77,7 @@ impl Route {
     pub(super) fn index(&self, snapshot: &Snapshot) -> Option<u64> {
         match self {
             Route::Agent(_) | Route::Leader | Route::Peers | Route::Datacenters => None,
-            Route::Connect | Route::Store => Some(1),
+            Route::Connect => Some(1),
             Route::Services => Some(snapshot.index),
             Route::Nodes
             | Route::Node(_)
@@ -100,8 +98,13 @@ pub(super) fn name(text: &str) -> Result<String, Refusal> {
     }
 }
 
-/// Not 404, which clients take for an empty result on some routes.
+/// Not 404, which clients take for an empty result, or for a key that is not set.
 fn not_served(path: &str) -> Refusal {
+    if needs_store(path) {
+        let text = "this is Muster, which has no sessions and no KV store; point this program to \
+                    Consul or another store";
+        return Refusal(StatusCode::NOT_IMPLEMENTED, text.to_owned());
+    }
     let text = format!(
         "this is Muster, which does not serve {path:?}; of Consul's API it has the reads of \
          /v1/catalog, /v1/health and /v1/status, and the members, services and checks of /v1/agent"

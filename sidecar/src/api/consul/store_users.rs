@@ -1,5 +1,5 @@
-//! Identifies a program that asks for Consul's KV store or sessions. It takes "no such key" for an
-//! answer, and goes on with its defaults.
+//! Identifies a program that asks for Consul's KV store or sessions. Its requests fail, but it
+//! may not report that.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -52,7 +52,7 @@ pub(super) async fn record(users: &StoreUsers, head: &Parts, caller: SocketAddr)
         true => address.to_string(),
         false => format!("{address} ({})", details.join(", ")),
     };
-    let consequence = "Muster has no KV store and no sessions, so the program finds no key";
+    let consequence = "Muster has no KV store and no sessions, so the request fails";
     tracing::warn!(program, path, consequence, "consul-store-used");
     users.insert(key, StoreUser::new(program, path));
 }

@@ -74,8 +74,6 @@ ROUTES = [
     "health/checks/db",
     "health/checks/web?node-meta=rack:h1",
     "health/checks/unknown",
-    "kv/fabio/config",
-    "kv/fabio/config?recurse&consistent",
     "catalog/services?consistent",
     "catalog/service/web?consistent",
     "health/service/web?consistent",

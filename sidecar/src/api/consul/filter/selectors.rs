@@ -134,12 +134,9 @@ pub(super) fn of_route(route: &Route) -> Option<Shape> {
         | Route::HealthState(_)
         | Route::Agent(AgentRoute::Checks) => CHECK,
         Route::Agent(AgentRoute::Members) => MEMBER,
-        Route::Agent(_)
-        | Route::Leader
-        | Route::Peers
-        | Route::Datacenters
-        | Route::Connect
-        | Route::Store => return None,
+        Route::Agent(_) | Route::Leader | Route::Peers | Route::Datacenters | Route::Connect => {
+            return None;
+        }
     }))
 }
 
