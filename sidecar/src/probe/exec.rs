@@ -13,6 +13,7 @@ use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process_group, wa
 
 use super::Finding;
 use crate::descendants::{self, Process};
+use crate::service::ExecProbe;
 
 /// A command that prints more is killed.
 const OUTPUT_BYTES: usize = 1024 * 1024;
@@ -57,19 +58,19 @@ impl Drop for KillOnDrop {
     }
 }
 
-/// As for Nagios and Consul, exit status 0 passes, 1 warns, and any other fails.
 pub(super) async fn run(
-    words: &[String],
+    probe: &ExecProbe,
     variables: &[(&str, &OsStr)],
     timeout: Duration,
 ) -> Finding {
+    let (words, warning_status) = (&probe.command, probe.warning_status);
     let (program, mut command) = (words[0].clone(), Command::new(&words[0]));
     command.args(&words[1..]).envs(variables.iter().copied());
     let guard = KillOnDrop(Group::default());
     let group = guard.0.clone();
     // Starting a program blocks while its disk does.
     let finished = smol::unblock(move || match start(command) {
-        Ok((child, output)) => finish(child, output, &group, timeout),
+        Ok((child, output)) => finish(child, output, &group, timeout, warning_status),
         Err(error) => (
             AppHealth::Failing,
             format!("cannot run the check: {program}: {error}"),
@@ -94,7 +95,7 @@ fn start(mut command: Command) -> io::Result<(Child, PipeReader)> {
     Ok((child, output))
 }
 
-fn finish(mut child: Child, output: PipeReader, group: &Group, timeout: Duration) -> Finding {
+fn finish(mut child: Child, output: PipeReader, group: &Group, timeout: Duration, warning_status: Option<u16>) -> Finding {
     let pid = Pid::from_child(&child);
     *group.lock() = Some(pid);
     let mut kept = Vec::new();
@@ -117,7 +118,7 @@ fn finish(mut child: Child, output: PipeReader, group: &Group, timeout: Duration
     let status = child.wait();
     let (health, cause) = match (waited, status) {
         (Err(cause), _) => (AppHealth::Failing, cause.to_owned()),
-        (Ok(()), Ok(status)) => judge(status),
+        (Ok(()), Ok(status)) => judge(status, warning_status),
         (Ok(()), Err(error)) => (AppHealth::Failing, format!("no exit status: {error}")),
     };
     match String::from_utf8_lossy(&kept).trim() {
@@ -162,10 +163,12 @@ fn wait(
     }
 }
 
-fn judge(status: ExitStatus) -> Finding {
+fn judge(status: ExitStatus, warning_status: Option<u16>) -> Finding {
     match (status.code(), status.signal()) {
         (Some(0), _) => (AppHealth::Passing, String::new()),
-        (Some(1), _) => (AppHealth::Warning, "exit status 1".to_owned()),
+        (Some(code), _) if Some(code) == warning_status.map(i32::from) => {
+(AppHealth::Warning, format!("exit status {code}"))
+}
         (Some(code), _) => (AppHealth::Failing, format!("exit status {code}")),
         (None, signal) => (
             AppHealth::Failing,
@@ -182,8 +185,11 @@ mod tests {
     fn a_check_that_times_out_leaves_no_process_in_another_group_or_session() {
         for wrapper in ["timeout 600", "setsid --fork --wait"] {
             let script = format!("{wrapper} sh -c 'echo $$; exec sleep 600'; true");
-            let words = ["sh", "-c", &script].map(str::to_owned);
-            let (_, note) = smol::block_on(run(&words, &[], Duration::from_secs(2)));
+            let probe = ExecProbe {
+                command: ["sh", "-c", &script].map(str::to_owned).into(),
+                warning_status: None,
+            };
+            let (_, note) = smol::block_on(run(&probe, &[], Duration::from_secs(2)));
             let pid = note.strip_prefix("timed out: ").expect(&note);
             // The command line of a zombie is empty.
             let command = || std::fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();

@@ -72,7 +72,7 @@ pub(crate) async fn run_within(
     let finding = match &check.probe {
         None => (AppHealth::Passing, String::new()),
         Some(Probe::Reported | Probe::Ttl(_)) => (AppHealth::Failing, NOT_REPORTED.to_owned()),
-        Some(Probe::Exec(command)) => exec::run(command, variables, check.timeout).await,
+        Some(Probe::Exec(probe)) => exec::run(probe, variables, check.timeout).await,
         Some(Probe::Http(_) | Probe::Tcp) => match ask_server(check, host, route).await {
             Ok((finding, address)) => return (finding, Some(address)),
             Err(note) => (AppHealth::Failing, note),

@@ -14,10 +14,11 @@ const NAME_BYTES: usize = 512;
 
 const NOTES_BYTES: usize = 4096;
 
-const FIELDS: [&str; 22] = [
+pub(crate) const FIELDS: [&str; 23] = [
     "http",
     "tcp",
     "exec",
+    "warning_status",
     "ttl",
     "reported",
     "id",
@@ -69,12 +70,19 @@ pub(crate) struct Check {
 pub(crate) enum Probe {
     Tcp,
     Http(HttpProbe),
-    /// A program and its arguments.
-    Exec(Vec<String>),
+    Exec(ExecProbe),
     /// The app's client runs the check, and sends each result.
     Reported,
     /// The app sends heartbeats, each of which holds for this long.
     Ttl(Duration),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct ExecProbe {
+    /// A program and its arguments.
+    pub(crate) command: Vec<String>,
+    /// The exit status that warns. Any other than 0 fails.
+    pub(crate) warning_status: Option<u16>,
 }
 
 impl Check {
@@ -196,6 +204,14 @@ fn probe(
         "a shell command, or a list of a program and its arguments",
         command,
     )?;
+    let warning_status = fields.count("warning_status", 1..=255)?;
+    if warning_status.is_some() && exec.is_none() {
+        return Err(fields.error("warning_status", "applies only to exec; remove it"));
+    }
+    let exec = exec.map(|command| ExecProbe {
+        command,
+        warning_status,
+    });
     let is_reported = fields.read("reported", "true or false", Value::as_bool)? == Some(true);
     if is_reported && origin == Origin::File {
         return Err(fields.error("reported", "is allowed only in the API; use exec"));
@@ -210,7 +226,7 @@ fn probe(
         http::parse(fields, origin)?.map(|(probe, target)| ("http", Probe::Http(probe), target)),
         tcp.filter(|(is_on, _)| *is_on)
             .map(|(_, target)| ("tcp", Probe::Tcp, target)),
-        exec.map(|command| ("exec", Probe::Exec(command), None)),
+        exec.map(|exec| ("exec", Probe::Exec(exec), None)),
         ttl.map(|ttl| ("ttl", Probe::Ttl(ttl), None)),
         is_reported.then_some(("reported", Probe::Reported, None)),
     ];

@@ -212,6 +212,9 @@ impl Renamed {
         fields
             .entry("timeout")
             .or_insert(if is_exec { "30s" } else { "10s" }.into());
+        if is_exec {
+            fields.insert("warning_status".to_owned(), 1.into());
+        }
         let is_https = fields
             .get("http")
             .and_then(Value::as_str)

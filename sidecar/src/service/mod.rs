@@ -16,7 +16,7 @@ use muster_client::shapes;
 use muster_swim::{App, Service, ServiceError};
 use serde_json::{Map, Value};
 
-pub(crate) use self::check::{Check, Probe};
+pub(crate) use self::check::{Check, ExecProbe, FIELDS as CHECK_FIELDS, Probe};
 pub(crate) use self::fields::FieldError;
 use self::fields::{Fields, scalar};
 pub(crate) use self::host::Host;

@@ -57,7 +57,9 @@ impl Check {
             Some(Probe::Tcp) => json!({ "tcp": target.map_or(true.into(), Value::from) }),
             Some(Probe::Http(probe)) => http(probe, target),
             Some(Probe::Reported) => json!({ "reported": true }),
-            Some(Probe::Exec(command)) => json!({ "exec": command }),
+            Some(Probe::Exec(exec)) => {
+ json!({ "exec": exec.command, "warning_status": exec.warning_status })
+}
             Some(Probe::Ttl(ttl)) => json!({ "ttl": duration(*ttl) }),
         };
         let labels = json!({

@@ -256,6 +256,24 @@ fn muster_settings_prints_services_that_load_again() {
 }
 
 #[test]
+fn exit_status_1_warns_only_in_consuls_files_and_on_request() {
+    let dir = TestDir::new();
+    let services = dir.join("services");
+    std::fs::create_dir(&services).expect("the folder is writable");
+    let healthy = dir.script("healthy", "");
+    let exec = format!("port = 80\n[check]\nexec = 'test -e {healthy}'\ninterval = '100ms'\n");
+    dir.script("services/plain.toml", &exec);
+    dir.script("services/asks.toml", &format!("{exec}warning_status = 1"));
+    let check = format!(r#"check {{ args = ["test", "-e", "{healthy}"], interval = "100ms" }}"#);
+    let of_consul = format!(r#"service {{ name = "consul", {check} }}"#);
+    dir.script("services/consul.hcl", &of_consul);
+    let agent = Agent::start_with(&dir, "n1", &["--service-dir", &services]);
+    agent.wait_for_endpoints("asks passing, consul passing, plain passing");
+    std::fs::remove_file(healthy).expect("it is ours");
+    agent.wait_for_endpoints("asks warning, consul warning, plain check-failed");
+}
+
+#[test]
 fn exec_checks_are_bounded_and_their_output_stays_text() {
     let dir = TestDir::new();
     let checks = [

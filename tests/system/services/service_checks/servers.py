@@ -162,7 +162,7 @@ def check_unnoticed(server: Server, counters: dict[str, int], lines: int) -> lis
 
 def check_pg_isready(cluster: Muster, server: PostgreSql) -> None:
     """During a smart shutdown, PostgreSQL keeps its port open and rejects connections. `pg_isready` exits with 1."""
-    host, command = server.host, f"pg_isready -q -h {server.host.address} || exit 2"
+    host, command = server.host, f"pg_isready -q -h {server.host.address}"
     cluster.register(host, [{"name": "ready", "port": server.port, "check": {"exec": command}}])
     eventually(lambda: server.health("ready") == ["passing"], f"`{command}` to pass")
     host.start("session", *server.psql("SELECT pg_sleep(600)"))

@@ -118,10 +118,8 @@ pub(super) async fn run_once(
 ) -> Result<(), String> {
     let host = check.host.clone().unwrap_or(Host::Ip(address));
     let (health, note) = probe::run(check, &host, variables).await;
-    // Most commands report any failure with status 1, which a service's check takes as a warning.
-    let is_command = matches!(check.probe, Some(Probe::Exec(_)));
-    match health == AppHealth::Failing || health == AppHealth::Warning && is_command {
-        true => Err(note),
-        false => Ok(()),
+    match health {
+        AppHealth::Failing => Err(note),
+        AppHealth::Passing | AppHealth::Warning => Ok(()),
     }
 }
