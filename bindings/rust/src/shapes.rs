@@ -353,7 +353,8 @@ pub struct StatusReport<S = Counters> {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lease_ms: Option<u64>,
     /// The values of `outage_tolerance`, `termination_grace` and `lease` that are in effect, in
-    /// milliseconds. Each is the highest among the members.
+    /// milliseconds. Each is the highest among the members. Since release 0.8, it also has this
+    /// member's `stall_timeout` and `suspicion`, which a higher tolerance raises.
     ///
     /// Absent before release 0.5.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]

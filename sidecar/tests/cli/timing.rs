@@ -41,6 +41,20 @@ fn a_reload_changes_the_value_of_all_members() {
 }
 
 #[test]
+fn settings_show_the_timeouts_that_another_member_has_raised() {
+    let dir = TestDir::new();
+    let first = Agent::start_custom(&dir, "n1", |command| command.arg("--bind=127.0.0.1:0"));
+    let _second = Agent::start_with(&dir, "n2", &["--join", &first.status_field("addr")]);
+    let settings = || printed(&first, &["settings"]);
+    for name in ["outage_tolerance = ", "stall_timeout = ", "suspicion = "] {
+        let is_shown = |line: &str| line.starts_with(name) && line.ends_with("uses 30s");
+        wait_for(name, settings, || {
+            settings().lines().any(is_shown).then_some(())
+        });
+    }
+}
+
+#[test]
 fn recover_accepts_only_a_longer_wait() {
     let dir = TestDir::new();
     let agent = Agent::start(&dir, "n1");

@@ -14,6 +14,13 @@ pub(super) fn describe(report: &mut StatusReport, node: &Node, now: Time) {
     report.outage_tolerance_ms = Some(millis(effective.outage_tolerance));
     report.longest_lease_ms = Some(millis(node.recovery_wait(now)));
     report.tolerance_warnings.extend(undercut(effective));
+    // These are not agreed, but follow a higher tolerance.
+    for (name, time) in [
+        ("stall_timeout", effective.stall_timeout),
+        ("suspicion", effective.suspicion),
+    ] {
+        report.timing_ms.insert(name.to_owned(), millis(time));
+    }
     for setting in node.agreed_settings() {
         report
             .timing_ms
