@@ -15,6 +15,7 @@ use tempfile::TempDir;
 
 use super::{DaemonError, Orders, run_embedded};
 use crate::agent::system;
+use crate::settings::literal::MARK;
 use crate::settings::{Preset, Settings, SettingsError, temporary_root};
 
 /// A member that runs inside this program. Dropping it without [`Member::leave`] stops it
@@ -107,7 +108,7 @@ impl MemberBuilder {
 
     /// Adds a tag.
     pub fn tag(self, key: &str, value: &str) -> MemberBuilder {
-        self.set("tags", format!("{key}={value}"))
+        self.set("tags", format!("{key}={MARK}{value}"))
     }
 
     /// Sets the file with the cluster's keys.

@@ -90,6 +90,12 @@ impl<'a> Document<'a> {
         shown
     }
 
+    /// Whether the table with this span has a `[header]`, and so is neither inline nor dotted.
+    pub(super) fn is_header(&self, table: &Range<usize>) -> bool {
+        let source = self.text.get(table.clone());
+        source.is_some_and(|source| source.starts_with('['))
+    }
+
     /// Whether a key is on a valid line, and so was not guessed by the parser's error recovery.
     pub(crate) fn has_key(&self, at: &Range<usize>) -> bool {
         !self.broken.contains(&self.position(at.start).0)

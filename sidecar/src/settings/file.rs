@@ -93,8 +93,10 @@ impl Reader<'_> {
                 items.iter().for_each(|item| self.item(setting, item));
             }
             (Form::Tags, DeValue::Table(tags)) => {
-                tags.iter()
-                    .for_each(|(key, value)| self.tag(setting, key, value));
+                let is_below_header = self.document.is_header(&value.span());
+                for (key, value) in tags {
+                    self.tag(setting, key.get_ref(), value, is_below_header);
+                }
             }
             // A string may hold several items, with the same separators as a flag.
             (Form::List(_), DeValue::String(text)) => {
@@ -175,30 +177,25 @@ impl Reader<'_> {
     fn tag(
         &mut self,
         setting: &Setting,
-        key: &Spanned<DeString<'_>>,
+        key: &str,
         value: &Spanned<DeValue<'_>>,
+        is_below_header: bool,
     ) {
-        let name = format!("tags.{}", key.get_ref());
+        let (name, at) = (format!("tags.{key}"), value.span());
         match value.get_ref().as_str() {
-            Some(text) if !key.get_ref().contains('=') => {
-                self.add(
-                    setting,
-                    &name,
-                    format!("{}={text}", key.get_ref()),
-                    &value.span(),
-                );
-            }
-            text => {
-                if text.is_some() {
-                    self.refuse(setting, &name, &value.span());
-                } else {
-                    let advice = format!("{name} must be a string; put its value in quotes");
-                    self.advise(advice, &value.span());
+            Some(_) if key.contains('=') => self.refuse(setting, &name, &at),
+            Some(text) => {
+                if let Some(mut given) = self.given(&name, format!("{key}={text}"), &at) {
+                    given.is_below_header = is_below_header;
+                    self.layer.add(setting, given);
                 }
-                let place = self.document.place(value.span().start);
-                let problem = misplaced::check(key.get_ref(), &place);
-                self.found
-                    .extend(problem.filter(|_| self.document.has_value(&value.span())));
+            }
+            None if is_below_header && misplaced::names_setting(key) => {
+                self.advise(misplaced::of_tag(key), &at);
+            }
+            None => {
+                let advice = format!("{name} must be a string; put its value in quotes");
+                self.advise(advice, &at);
             }
         }
     }
@@ -212,7 +209,7 @@ impl Reader<'_> {
 
     fn add(&mut self, setting: &Setting, name: &str, text: String, at: &Range<usize>) {
         if let Some(given) = self.given(name, text, at) {
-            self.layer.add(setting.name, given);
+            self.layer.add(setting, given);
         }
     }
 
@@ -228,17 +225,8 @@ impl Reader<'_> {
             shown: self.document.shown(at),
             name: name.to_owned(),
             place: self.document.place(at.start),
+            is_literal: false,
+            is_below_header: false,
         })
     }
-}
-
-/// The keys of such tags in a settings file, each with its problem.
-pub(crate) fn misplaced_in_file(path: &Path) -> Vec<(String, Problem)> {
-    let layer = read(path, Scope::Agent, &mut Vec::new());
-    let tags = layer.values("tags").iter();
-    let found = tags.filter_map(|given| {
-        let key = given.tag_key();
-        Some((key.to_owned(), misplaced::check(key, &given.place)?))
-    });
-    found.collect()
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 
+use super::literal::MARK;
 use super::lookalikes;
 use super::problem::{Place, Problem};
 use super::services::Defined;
@@ -18,6 +19,10 @@ pub(super) struct Given {
     /// The setting's name for error messages. For a tag in a file, it includes the key.
     pub(super) name: String,
     pub(super) place: Place,
+    /// Whether it began with [`MARK`], which [`Layer::add`] has removed.
+    pub(super) is_literal: bool,
+    /// Whether it is a tag below a `[tags]` header.
+    pub(super) is_below_header: bool,
 }
 
 impl Given {
@@ -48,14 +53,23 @@ impl Layer {
         self.values(name).iter().map(|given| given.text.as_str())
     }
 
-    pub(super) fn add(&mut self, name: &'static str, given: Given) {
-        self.values.entry(name).or_default().push(given);
+    pub(super) fn add(&mut self, setting: &Setting, mut given: Given) {
+        let is_tag = matches!(setting.form, Form::Tags);
+        let start = match given.text.find('=') {
+            Some(at) if is_tag => at + 1,
+            Some(_) | None => 0,
+        };
+        if given.text[start..].starts_with(MARK) {
+            given.text.replace_range(start..start + MARK.len(), "");
+            given.is_literal = true;
+        }
+        self.values.entry(setting.name).or_default().push(given);
     }
 
     fn add_flag(&mut self, setting: &Setting, text: &str, place: &Place) {
         let separator = separator(setting).filter(|_| !matches!(setting.form, Form::Tags));
         for item in items(text, separator) {
-            self.add(setting.name, given(setting, item, place.clone()));
+            self.add(setting, given(setting, item, place.clone()));
         }
     }
 }
@@ -110,7 +124,7 @@ pub(super) fn from_variables(
         match value.into_string() {
             Ok(text) => {
                 for item in items(&text, separator(setting)) {
-                    layer.add(setting.name, given(setting, item, place.clone()));
+                    layer.add(setting, given(setting, item, place.clone()));
                 }
             }
             Err(bytes) => {
@@ -129,6 +143,8 @@ fn given(setting: &Setting, text: &str, place: Place) -> Given {
         shown: format!("{text:?}{}", stray.unwrap_or_default()),
         name: setting.name.to_owned(),
         place,
+        is_literal: false,
+        is_below_header: false,
     }
 }
 

@@ -52,12 +52,10 @@ pub use table::{Setting, TABLE};
 
 pub(crate) use document::{Document, read_text};
 pub(crate) use effective::Effective;
-pub(crate) use file::misplaced_in_file;
 pub(crate) use file::{Scope, from_table};
 pub(crate) use flags::ProtocolFlags;
 pub(crate) use interface::Selector;
 pub(crate) use layer::Layer;
-pub(crate) use misplaced::setting_named_by_tag;
 pub(crate) use protocol::{merge_protocol, protocol_of_file, protocol_of_flags};
 pub(crate) use services::ServiceFiles;
 pub(crate) use socket::temporary_root;
@@ -157,9 +155,7 @@ pub struct Settings {
     pub swim: Config,
     /// The parent process whose exit terminates the agent.
     pub parent: Option<Parent>,
-    /// Whether one of the [`KEY_VARIABLES`] variables is set, and so may expose a key.
-    has_key_variable: bool,
-    /// Warnings about unknown `MUSTER_*` variables.
+    /// Warnings about `MUSTER_*` variables that resemble no setting.
     unread: Vec<Problem>,
     /// Whether the settings are for the simulator, which also allows the presets of the papers.
     simulated: bool,
@@ -196,35 +192,13 @@ struct Layers {
 }
 
 impl Layers {
-    /// Warnings about values that are valid but probably not what the user meant.
-    fn doubts(&self) -> Vec<String> {
-        let mut doubts = Vec::new();
-        for (setting, layer) in TABLE
-            .iter()
-            .flat_map(|setting| [(setting, &self.variables), (setting, &self.flags)])
-        {
-            let values = layer.values(setting.name).iter();
-            let stray = values.filter(|given| layer::stray(setting, &given.text).is_some());
-            doubts.extend(stray.map(|given| {
-                format!(
-                    "{}: {} is {}, which is treated as part of the value; remove it if that is \
-                     not intended",
-                    given.place, given.name, given.shown
-                )
-            }));
-        }
+    /// The warning about seeds beyond the limit.
+    fn extra_seeds(&self) -> Option<String> {
         let highest_first = [&self.flags, &self.variables, &self.file];
-        let tags = highest_first.into_iter().flat_map(misplaced::in_layer);
-        let literal = highest_first.into_iter().flat_map(literal::in_layer);
-        doubts.extend(tags.chain(literal).map(|problem| problem.to_string()));
         let counts = highest_first.map(|layer| layer.values("join").len());
-        let (most, seeds) = (limits::SEEDS, counts.into_iter().find(|count| *count > 0));
-        if let Some(seeds) = seeds.filter(|count| *count > most) {
-            doubts.push(format!(
-                "join lists {seeds} seeds, but only the first {most} are tried"
-            ));
-        }
-        doubts
+        let (most, seeds) = (limits::SEEDS, counts.into_iter().find(|count| *count > 0)?);
+        (seeds > most)
+            .then(|| format!("join lists {seeds} seeds, but only the first {most} are tried"))
     }
 }
 
@@ -285,7 +259,11 @@ impl Settings {
         let mut settings = merge(layers, &mut problems);
         settings.parent = flags.parent;
         let is_set = |name: &&str| variable(name).is_some_and(|value| !value.is_empty());
-        settings.has_key_variable = KEY_VARIABLES.iter().any(is_set);
+        let with_keys = KEY_VARIABLES.into_iter().filter(is_set);
+        problems.extend(with_keys.map(|name| Problem::Other {
+            place: Place::Variable(name.to_owned()),
+            text: KEY_IN_VARIABLE.to_owned(),
+        }));
         problem::into_result(problems).map(|()| settings)
     }
 
@@ -381,26 +359,17 @@ impl Settings {
                 "join lists other hosts, but bind is a loopback address that they cannot reach; \
                  start the agent with --bind 0.0.0.0",
             ),
-            (
-                self.has_key_variable,
-                "MUSTER_KEY, MUSTER_KEYS, MUSTER_SECRET or MUSTER_ENCRYPT is set, but the agent \
-                 ignores these variables and reads keys only from key_file. If the variable \
-                 contains a key, other users may have seen it: unset it, and generate a new key",
-            ),
         ];
         let held = known.into_iter().filter(|(holds, _)| *holds);
         let mut doubts: Vec<String> = held.map(|(_, words)| words.to_owned()).collect();
-        // This is only a warning, because the other seeds may work.
-        let zoned = self.seeds.iter().filter(|seed| seed.contains('%'));
-        doubts.extend(zoned.map(|seed| format!("join: {seed} is unreachable, because {ZONED}")));
         doubts.extend(self.unread.iter().map(Problem::to_string));
-        doubts.extend(self.given.doubts());
+        doubts.extend(self.given.extra_seeds());
         doubts.extend(self.tolerance_doubts());
         let (protocol, oldest) = (self.swim.protocol, muster_swim::limits::OLDEST_PROTOCOL);
         if protocol < oldest.into() {
             doubts.push(format!(
-                "protocol: {protocol} counts as {oldest}, because this release runs only with 0.6 \
-                 and later; remove the setting, so that the cluster version can rise"
+                "protocol: {protocol} counts as {oldest}, the lowest cluster version of this \
+                 release; remove the setting, so that the cluster version can rise"
             ));
         }
         if self.consul_http.is_none() && !self.consul_write_from.is_empty() {
@@ -485,7 +454,6 @@ impl Settings {
             swim: preset.config(),
             tolerance: Tolerance::default(),
             parent: None,
-            has_key_variable: false,
             unread: Vec::new(),
             simulated: false,
             given,
@@ -538,13 +506,10 @@ fn merge(layers: Layers, problems: &mut Vec<Problem>) -> Settings {
     let defined = settings.given.file.services.clone();
     let files = ServiceFiles::read(defined, settings.service_dir.as_deref());
     problems.extend(files.problems);
+    let unmet = files.demands.iter();
+    problems.extend(unmet.filter_map(|demand| demand.unmet_by(&settings)));
     settings.service_warnings = files.warnings;
-    (settings.service_warnings).extend(files.services.iter().flat_map(services::doubts));
     settings.services = files.services.into_iter().map(|(spec, _)| spec).collect();
-    if !problems.is_empty() {
-        // A setting that became a tag, such as `key_file`, may be the cause.
-        problems.extend(misplaced::in_layer(&settings.given.file));
-    }
     settings
 }
 
@@ -559,8 +524,14 @@ const KEY_INSTEAD_OF_PATH: &str = "key_file must be a path, but the value is a s
     see the arguments and environment of a process, so discard this key. Run `muster keys \
     generate FILE` to write a new one to a file with mode 0600, and use that path";
 
-/// Variables that the agent ignores, but that a user might put a key into.
-const KEY_VARIABLES: [&str; 4] = [
+/// The error for one of the [`KEY_VARIABLES`]. It must not repeat the value.
+const KEY_IN_VARIABLE: &str = "the agent reads keys only from key_file, so this variable would \
+    encrypt nothing; unset it. If it contains a key, other users may have seen that: run `muster \
+    keys generate FILE`, and set MUSTER_KEY_FILE to that path";
+
+/// Variables that a user might put a key into.
+const KEY_VARIABLES: [&str; 5] = [
+    "MUSTER_ENCRYPT_KEY",
     "MUSTER_KEY",
     "MUSTER_KEYS",
     "MUSTER_SECRET",
@@ -582,10 +553,10 @@ fn refusal(setting: &Setting, text: &str) -> Option<String> {
     let bare = text.trim_matches(['"', '\'', ' ', '\r']);
     match setting.name {
         "key_file" if values::is_secret(bare) => Some(KEY_INSTEAD_OF_PATH.to_owned()),
-        "bind" | "advertise" | "http" | "dns" | "consul_http" if text.contains('%') => {
+        "join" if text.contains('=') => Some(CLOUD_DISCOVERY.to_owned()),
+        "bind" | "advertise" | "join" | "http" | "dns" | "consul_http" if text.contains('%') => {
             Some(ZONED.to_owned())
         }
-        "join" if text.contains('=') => Some(CLOUD_DISCOVERY.to_owned()),
         "app_rights" => {
             let fault = text.parse::<Grant>().err()?;
             Some(format!(
@@ -617,6 +588,8 @@ fn apply<'a>(
                 problems.dedup();
             } else if !setting.take(settings, &given.text) {
                 problems.push(Problem::value(given, setting));
+            } else {
+                problems.extend(literal::check(setting, given));
             }
             origins.insert(setting.name, given.clone());
         }

@@ -1,7 +1,8 @@
 //! The names that other programs, such as Serf and Consul, use for Muster's settings.
 
-/// These are also recognized when they are misspelled, and in environment variables.
-pub(super) const SYNONYMS: [(&str, &str); 5] = [
+/// These are also recognized when they are misspelled.
+pub(super) const SYNONYMS: [(&str, &str); 6] = [
+    ("seed", "join"),
     ("seeds", "join"),
     ("peers", "join"),
     ("retry_join", "join"),
@@ -9,10 +10,10 @@ pub(super) const SYNONYMS: [(&str, &str); 5] = [
     ("node_name", "name"),
 ];
 
-/// These must match exactly, as a key or a flag.
+/// These must match exactly.
 const EXACT: &[(&str, &str)] = &[
     ("node", "name"),
-    ("start_join", "join"),
+    ("start_join servers hosts nodes members", "join"),
     ("bootstrap", "expect"),
     ("datacenter dc", "cluster"),
     (

@@ -646,8 +646,8 @@ pub static TABLE: &[Setting] = &[
     ),
     count!(
         protocol,
-        "Keeps the cluster version from rising above this, but never lowers it; a value below 8 \
-         counts as 8, with a warning"
+        "Keeps the cluster version from rising above this, but never lowers it; a value below the \
+         lowest version of this release counts as that, with a warning"
     ),
 ];
 

@@ -10,6 +10,7 @@ use tempfile::NamedTempFile;
 use super::*;
 
 mod encryption;
+mod misread;
 mod protocol;
 mod variations;
 
@@ -176,40 +177,6 @@ fn non_voting_without_join_or_with_expect_warns() {
     assert!(alone.len() == 1 && alone[0].starts_with("non_voting without join"));
     let expects = doubts(&["--non-voting", joins[0], joins[1], "--expect", "3"]);
     assert!(expects.len() == 1 && expects[0].starts_with("non_voting with expect"));
-}
-
-#[test]
-fn several_tags_in_one_value_are_kept_with_a_warning() {
-    let doubts = |flags: &[&str], tags| {
-        let settings = load(flags, &[("MUSTER_TAGS", tags)]);
-        settings.expect("valid settings").doubts().join("\n")
-    };
-    let flag = doubts(&["--tag", "zone=a,role=db"], "rack=1");
-    assert!(flag.contains(r#"zone has the value "a,role=db""#), "{flag}");
-    assert!(doubts(&[], "zone=a role=db").contains("separate them with commas"));
-    assert_eq!(doubts(&["--tag", "roles=db,web"], "zone=a,rack=1"), "");
-}
-
-#[test]
-fn values_that_look_expanded_or_misplaced_in_a_file_warn() {
-    let service = "[[service]]\nname = 'web'\nport = 80\n";
-    let cases = [
-        ("[tags]\nhost = '${HOSTNAME}'".to_owned(), "not expanded"),
-        ("data_dir = '~/muster'".to_owned(), "write the full path"),
-        (format!("{service}tags = ['$ZONE']"), "not expanded"),
-        (
-            format!("{service}[service.meta]\ncheck = 'none'"),
-            "check is metadata here",
-        ),
-        (format!("{service}[service.meta]\nprice = '5$'"), ""),
-    ];
-    for (text, expected) in cases {
-        let file = file_of(&text);
-        let settings = load(&["--config", &file.path().to_string_lossy()], &[]);
-        let doubts = settings.expect("valid settings").doubts().join("\n");
-        assert!(doubts.contains(expected), "{text}: {doubts}");
-        assert_eq!(doubts.is_empty(), expected.is_empty(), "{text}: {doubts}");
-    }
 }
 
 #[test]

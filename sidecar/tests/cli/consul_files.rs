@@ -86,6 +86,37 @@ fn the_settings_of_consuls_agent_are_named_without_their_values() {
 }
 
 #[test]
+fn a_listener_does_not_serve_what_consuls_settings_withhold() {
+    let (dns, http) = ("--dns=127.0.0.1", "--consul-http=127.0.0.1");
+    let only_passing = "dns_config { only_passing = true }";
+    let acl = r#"{"acl": [{"enabled": true, "default_policy": "deny"}]}"#;
+    let blocked = r#"http_config { block_endpoints = ["/v1/agent"] }"#;
+    for (text, flags, is_refused) in [
+        (only_passing, &[dns][..], true),
+        (only_passing, &[dns, "--dns-only-passing=false"], false),
+        (only_passing, &[http], false),
+        (acl, &[http], true),
+        (acl, &[dns], true),
+        (acl, &[], false),
+        (&acl.replace("deny", "allow"), &[dns, http], false),
+        (blocked, &[http], true),
+        (
+            r#"service { name = "a", tags = ["${TEXT}"] }"#,
+            &[dns],
+            false,
+        ),
+    ] {
+        let dir = TestDir::new();
+        let path = write(&dir, &[("consul.hcl", text)]);
+        let ended = output(muster(&["settings", "--service-dir", &path]).args(flags));
+        let error = String::from_utf8_lossy(&ended.stderr);
+        let expected = (Some(if is_refused { 2 } else { 0 }), is_refused);
+        let found = (ended.status.code(), error.contains("consul.hcl:1:"));
+        assert_eq!(found, expected, "{text} {flags:?}: {error}");
+    }
+}
+
+#[test]
 fn doctor_names_the_file_and_the_line_of_a_mistake() {
     let grpc = r#"{"service": {"name": "a", "checks": [{"ttl": "9s"}, {"interval": "1s",
         "grpc": "localhost:1"}]}}"#;

@@ -1,11 +1,10 @@
-//! `muster settings`, and the warnings about settings in the log and in `muster doctor`.
+//! `muster settings`, and the commands that refuse a mistake in the settings.
 
 use std::fs;
 use std::net::TcpListener;
 
 use muster_sidecar::settings::{Settings, TABLE};
-use muster_tests::{Agent, TestDir, muster, output, signal, stdout, wait_for};
-use rustix::process::Signal;
+use muster_tests::{Agent, TestDir, muster, output, stdout, wait_for};
 use serde_json::{Value, json};
 
 /// A value other than the default for each setting that is not a plain number or duration.
@@ -48,6 +47,11 @@ fn loaded(text: &str) -> String {
     format!("{values}{:?}", settings.protocol())
 }
 
+/// An agent that accepts its settings then exits with status 1, because the socket is in use.
+fn with_socket_of(agent: &Agent, command: &str) -> std::process::Command {
+    agent.ask(&[command, "--bind=127.0.0.1:0"])
+}
+
 /// The texts of the findings of one check of `muster doctor`.
 fn findings(command: &mut std::process::Command, check: &str) -> Vec<String> {
     let report = output(command.args(["--output", "json"]));
@@ -62,7 +66,10 @@ fn findings(command: &mut std::process::Command, check: &str) -> Vec<String> {
 fn the_output_is_a_settings_file_with_the_same_effect() {
     let dir = TestDir::new();
     let path = dir.join("muster.toml");
-    for text in ["", FILE, "non_voting = true\n[tags]\nlease = \"1s\""] {
+    let marked = "name = 'literal:$A'\njoin = ['literal:$B']\n[tags]\nlease = 'literal:1s'\n\
+                  dn = 'literal:cn=a,ou=b'\nmark = 'literal:literal:'\n[[service]]\nname = 'web'\n\
+                  port = 1\ntags = ['literal:$C']\ncheck.exec = 'test $D'\nmeta.check = 'literal:~'";
+    for text in ["", FILE, "non_voting = true", marked] {
         fs::write(&path, text).expect("the folder is writable");
         let printed = stdout(&mut muster(&["settings", "--config", &path]));
         assert_eq!(loaded(&printed), loaded(text), "{printed}");
@@ -110,36 +117,48 @@ fn each_setting_is_printed_with_its_source() {
 }
 
 #[test]
-fn a_setting_below_the_tags_table_is_reported_everywhere() {
+fn a_misplaced_key_is_refused_everywhere() {
     let dir = TestDir::new();
-    let path = dir.join("muster.toml");
-    let text = "[tags]\nzone = \"a\"\nlease = \"10s\"\n";
-    fs::write(&path, text).expect("the folder is writable");
-    let expected = "muster.toml:3:9: lease is a tag";
-    let printed = stdout(&mut muster(&["settings", "--config", &path]));
-    assert!(printed.contains(expected), "{printed}");
-    let socket = dir.join("none.sock");
-    let mut doctor = muster(&["doctor", "--config", &path, "--socket", &socket]);
-    let found = findings(&mut doctor, "settings").join("\n");
-    assert!(
-        found.starts_with("\"warn\"") && found.contains(expected),
-        "{found}"
-    );
+    fs::create_dir(dir.join("services")).expect("the folder is writable");
+    let (settings, service) = (dir.join("muster.toml"), dir.join("services/web.toml"));
+    let valid = [
+        (
+            &settings,
+            format!("service_dir = '{}'\n[tags]\n", dir.join("services")),
+        ),
+        (&service, "port = 80\n[meta]\n".to_owned()),
+    ];
+    let write = |path: &str, text: &str| fs::write(path, text).expect("the folder is writable");
+    valid.iter().for_each(|(path, text)| write(path, text));
+    let agent = Agent::start_with(&dir, "n1", &["--config", &settings]);
+    let mistakes = [
+        ("lease = '10s'", "muster.toml:3:9: lease is below [tags]"),
+        ("check = 'http:/up'", "web.toml:3:9: check is below [meta]"),
+    ];
+    for ((path, text), (line, expected)) in valid.iter().zip(mistakes) {
+        write(path, &format!("{text}{line}"));
+        for command in ["agent", "settings"] {
+            let refused = output(with_socket_of(&agent, command).args(["--config", &settings]));
+            assert_eq!(refused.status.code(), Some(2), "{refused:?}");
+            assert!(String::from_utf8_lossy(&refused.stderr).contains(expected));
+        }
+        assert!(agent.refusal(&["reload"]).contains(expected));
+        let found = findings(&mut agent.ask(&["doctor"]), "config").join("\n");
+        assert!(
+            found.starts_with("\"fail\"") && found.contains(expected),
+            "{found}"
+        );
+        write(path, text);
+    }
+}
 
-    let agent = Agent::start_with(&dir, "n1", &["--config", &path, "--tag", "rings=2"]);
-    let wait_for_warning = |text: &str| {
-        let is_it = |line: &str| line.contains("WARN doubtful-settings") && line.contains(text);
-        agent.running.stdout.line(text, is_it);
-    };
-    wait_for_warning(expected);
-    let found = findings(&mut agent.ask(&["doctor"]), "settings");
-    assert_eq!(found.len(), 2, "{found:?}");
-    assert!(found[0].contains(expected), "{found:?}");
-    assert!(found[1].contains("rings is a tag"), "{found:?}");
-
-    fs::write(&path, format!("{text}log_level = \"debug\"\n")).expect("the folder is writable");
-    signal(agent.running.pid(), Signal::HUP);
-    wait_for_warning("log_level is a tag");
+#[test]
+fn an_agent_does_not_start_with_its_seeds_in_another_variable() {
+    let seed = Agent::start(&TestDir::new(), "n1");
+    let refused =
+        output(with_socket_of(&seed, "agent").env("MUSTER_SEEDS", seed.status_field("addr")));
+    assert_eq!(refused.status.code(), Some(2), "{refused:?}");
+    assert!(String::from_utf8_lossy(&refused.stderr).contains("MUSTER_JOIN"));
 }
 
 #[test]

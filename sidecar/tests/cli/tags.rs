@@ -130,9 +130,10 @@ fn a_change_is_published_while_writes_fail_and_stored_afterwards() {
 }
 
 #[test]
-fn several_tags_in_one_word_are_kept_with_a_warning() {
+fn several_tags_in_one_word_are_refused() {
     let agent = start(&TestDir::new(), "");
     let set = muster_tests::output(&mut agent.ask(&["tag", "set", "zone=a,role=db"]));
-    assert!(String::from_utf8_lossy(&set.stderr).contains("separate words"));
-    assert_eq!(listed(&agent), ["zone a,role=db api"]);
+    assert_eq!(set.status.code(), Some(2), "{set:?}");
+    run(&agent, "tag set dn=literal:cn=a,ou=b");
+    assert_eq!(listed(&agent), ["dn cn=a,ou=b api"]);
 }

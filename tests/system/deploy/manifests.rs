@@ -357,7 +357,7 @@ fn the_agent_accepts_the_settings_of_the_chart() {
     let printed = settings_with(&[
         "--set=replicas=8,outageTolerance=7s,dns.enabled=true,dns.domain=consul",
         r#"--set-json=settings={"event_buffer":1000000,"app_users":[7,8]}"#,
-        r#"--set-json=settings.tags={"a":1,"b":"c","list":"d,e=f"}"#,
+        r#"--set-json=settings.tags={"a":1,"b":"c","list":"literal:d,e=f"}"#,
         "--set=settings.consul_http=$(POD_IP)",
         "--set=settings.consul_write_from={127.0.0.0/8,fd00::/8}",
     ]);
@@ -370,7 +370,7 @@ fn the_agent_accepts_the_settings_of_the_chart() {
         "event_buffer = 1000000",
         r#"tags.a = "1""#,
         r#"tags.b = "c""#,
-        r#"tags.list = "d,e=f""#,
+        r#"tags.list = "literal:d,e=f""#,
         "# MUSTER_APP_USERS",
         "fd00::/8",
         "# MUSTER_CONSUL_WRITE_FROM",
@@ -379,7 +379,7 @@ fn the_agent_accepts_the_settings_of_the_chart() {
     }
 }
 
-/// The schema lists the settings, because the agent only warns about an unknown variable.
+/// The schema lists the settings, because the agent only warns about many unknown variables.
 #[test]
 fn the_chart_offers_every_setting() {
     let schema = fs::read_to_string(chart().join("values.schema.json")).expect("it can be read");

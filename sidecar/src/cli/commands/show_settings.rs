@@ -11,12 +11,13 @@ use serde_json::json;
 use crate::cli::Failure;
 use crate::cli::output::table::printable;
 use crate::cli::output::{print_json, print_lines};
-use crate::settings::{Effective, Flags, Settings, human};
+use crate::settings::{Effective, Flags, Settings, human, literal};
 
 const EXAMPLES: &str = "\
 Takes the same flags, environment variables and file as `muster agent`, and prints the settings that
 an agent would start with. The TOML output is a valid settings file. If the agent runs, and its
-cluster uses another outage_tolerance, termination_grace or lease, that value is shown too.
+cluster has raised outage_tolerance, termination_grace, lease, stall_timeout or suspicion, the value
+in effect is shown too.
 
 Exit status: 0 if the settings are valid (there may be warnings), 2 if they are not.
 
@@ -76,7 +77,11 @@ pub(crate) fn run(socket: Option<&Path>, args: SettingsArgs) -> Result<(), Failu
                     "[[service]]",
                     printable(source)
                 ));
-                lines.extend(table.iter().map(|(key, value)| format!("{key} = {value}")));
+                lines.extend(
+                    table.iter().map(|(key, value)| {
+                        format!("{key} = {}", literal::marked_field(key, value))
+                    }),
+                );
             }
             print_lines(&lines)
         }
@@ -111,7 +116,9 @@ fn timing_of_cluster(socket: Option<&Path>) -> Option<BTreeMap<String, u64>> {
 
 fn toml_line(entry: &Effective) -> String {
     let name = entry.setting.name;
-    let assignment = match (&entry.value, &entry.tag) {
+    let value = entry.value.as_ref();
+    let value = value.map(|value| literal::marked(value, entry.tag.is_some()));
+    let assignment = match (value, &entry.tag) {
         (None, _) => {
             let default = entry.setting.default_value();
             return format!("# {name} is not set (default: {default})");
@@ -119,7 +126,7 @@ fn toml_line(entry: &Effective) -> String {
         (Some(value), None) => format!("{name} = {value}"),
         // Dotted keys instead of a [tags] table, which would capture the lines after it.
         (Some(value), Some(key)) => {
-            let tag = toml::Table::from_iter([(key.clone(), value.clone())]);
+            let tag = toml::Table::from_iter([(key.clone(), value)]);
             format!("{name}.{}", tag.to_string().trim_end())
         }
     };

@@ -4,9 +4,9 @@ use clap::{Args, Subcommand};
 use muster_client::{AsyncClient, Error, operations};
 
 use crate::cli::output::table::{Cell, Style, Table, Tone};
-use crate::cli::output::{Format, notice, print_json, print_line, print_lines};
+use crate::cli::output::{Format, print_json, print_line, print_lines};
 use crate::cli::{Failure, OutputArgs};
-use crate::settings::literal::contains_tags;
+use crate::settings::literal::pair;
 
 const EXAMPLES: &str = "\
 Tags are key-value pairs that all members see in `muster members`. A member can have up to 64 tags,
@@ -43,25 +43,12 @@ enum TagCommand {
     },
 }
 
-/// Parses `key=value`, split at the first `=`.
-pub(crate) fn pair(text: &str) -> Result<(String, String), String> {
-    match text.split_once('=') {
-        Some((key, value)) if !key.is_empty() => Ok((key.to_owned(), value.to_owned())),
-        _ => Err("expected KEY=VALUE".to_owned()),
-    }
-}
-
 pub(crate) async fn run(client: &AsyncClient, args: &TagArgs) -> Result<(), Failure> {
     match &args.command {
         TagCommand::List(output) => list(client, output.output).await,
         TagCommand::Set { tags } => {
             for (key, value) in tags {
                 client.set_tag(key, value).await?;
-                if contains_tags(value) {
-                    notice!(
-                        "the tag {key:?} is now {value:?}; give several tags as separate words"
-                    );
-                }
             }
             Ok(())
         }

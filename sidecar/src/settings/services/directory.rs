@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use super::consul::ConsulFile;
+use super::consul::{ConsulFile, Demand};
 use super::{Defined, check, from_file};
 use crate::settings::document::read_text;
 use crate::settings::problem::Problem;
@@ -18,6 +18,7 @@ pub(crate) struct ServiceFiles {
     pub(crate) services: Vec<Defined>,
     pub(crate) problems: Vec<Problem>,
     pub(crate) warnings: Vec<Problem>,
+    pub(in crate::settings) demands: Vec<Demand>,
     /// Their separate checks are added last, because they may name a service of a later file.
     of_consul: Vec<ConsulFile>,
 }
@@ -74,6 +75,7 @@ impl ServiceFiles {
     fn add_consul(&mut self, file: ConsulFile) {
         self.services.extend(file.services(&mut self.problems));
         self.warnings.extend(file.ignored());
+        self.demands.extend(file.demands());
         self.of_consul.push(file);
     }
 

@@ -2,18 +2,19 @@
 
 mod consul;
 mod directory;
+mod fields;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use muster_swim::limits;
-use serde_json::{Map, Value};
+use serde_json::Value;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
 use super::document::Document;
 use super::problem::{Place, Problem};
-use super::{literal, table, values};
+use super::{table, values};
 use crate::service::{FIELDS, Origin, ServiceSpec};
 
 pub(crate) use directory::ServiceFiles;
@@ -42,39 +43,6 @@ pub(super) fn from_value(
         from_table(document, (table, place), default_name, problems)
     };
     items.iter().filter_map(read).collect()
-}
-
-/// The warnings about a service of a TOML file, in which every key below `[meta]` is metadata.
-pub(super) fn doubts((spec, place): &Defined) -> Vec<Problem> {
-    let Place::File { path, .. } = place else {
-        return Vec::new();
-    };
-    let service = &spec.service;
-    let is_toml = path
-        .extension()
-        .is_none_or(|end| end != "json" && end != "hcl");
-    let keys = service
-        .meta
-        .keys()
-        .filter(|key| is_toml && FIELDS.contains(&key.as_str()));
-    let misplaced = keys.map(|key| {
-        format!(
-            "{key} is metadata here, and does not change the service; if you meant the service's \
-             {key}, move it above the header of `meta`"
-        )
-    });
-    let values = [&spec.app, &service.name].into_iter().chain(&service.tags);
-    let values = BTreeSet::from_iter(values.chain(service.meta.values()));
-    let unexpanded = values.into_iter().filter_map(|value| {
-        Some(format!(
-            "the service has the value {value:?}, and {}",
-            literal::unexpanded(value)?
-        ))
-    });
-    (misplaced
-        .chain(unexpanded)
-        .map(|text| other(place.clone(), text)))
-    .collect()
 }
 
 /// Checks the services of all files together.
@@ -147,10 +115,11 @@ fn from_table(
             },
         });
     }
+    // Only a file of the service directory gives a default name.
+    let fields = fields::read(document, table, default_name.is_none(), problems);
     if problems.len() > before {
         return None;
     }
-    let fields = object(table);
     let name = fields.get("name").map_or(default_name, Value::as_str);
     let (place, text) = match name.map(|name| ServiceSpec::parse(name, &fields, Origin::File)) {
         Some(Ok(Some(spec))) => return Some((spec, place)),
@@ -180,27 +149,6 @@ fn offset_of(table: &DeTable<'_>, field: &str) -> Option<usize> {
         .as_table()
         .and_then(|table| offset_of(table, rest));
     Some(inner.unwrap_or(value.span().start))
-}
-
-fn object(table: &DeTable<'_>) -> Map<String, Value> {
-    table
-        .iter()
-        .map(|(key, value)| (key.get_ref().to_string(), json(value.get_ref())))
-        .collect()
-}
-
-fn json(value: &DeValue<'_>) -> Value {
-    match value {
-        DeValue::String(text) => text.as_ref().into(),
-        DeValue::Integer(number) => i64::from_str_radix(number.as_str(), number.radix())
-            .map_or_else(|_| number.as_str().into(), Value::from),
-        // As written, so that version 1.10 does not become 1.1.
-        DeValue::Float(number) => number.as_str().into(),
-        DeValue::Boolean(value) => (*value).into(),
-        DeValue::Datetime(time) => time.to_string().into(),
-        DeValue::Array(items) => items.iter().map(|item| json(item.get_ref())).collect(),
-        DeValue::Table(table) => object(table).into(),
-    }
 }
 
 fn other(place: Place, text: impl Into<String>) -> Problem {

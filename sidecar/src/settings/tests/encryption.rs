@@ -58,18 +58,16 @@ fn key_in_place_of_a_path_is_rejected_and_not_echoed() {
 }
 
 #[test]
-fn variable_that_may_contain_a_key_warns() {
-    let doubts =
-        |variables: &[(&str, &str)]| load(&[], variables).expect("valid settings").doubts();
-    assert!(doubts(&[("MUSTER_KEY", "")]).is_empty());
-    for name in [
-        "MUSTER_KEY",
-        "MUSTER_KEYS",
-        "MUSTER_SECRET",
-        "MUSTER_ENCRYPT",
-    ] {
-        let found = doubts(&[(name, "anything")]);
-        assert!(found.len() == 1 && found[0].contains("ignores these variables"));
+fn variable_that_may_contain_a_key_is_refused() {
+    assert!(load(&[], &[("MUSTER_KEY", "")]).is_ok());
+    for name in ["KEY", "KEYS", "SECRET", "ENCRYPT", "ENCRYPT_KEY"] {
+        let name = format!("MUSTER_{name}");
+        let error = load(&[], &[(&name, "hush")]).unwrap_err().to_string();
+        assert!(error.contains(&format!("{name}: ")), "{error}");
+        assert!(
+            error.contains("key_file") && !error.contains("hush"),
+            "{error}"
+        );
     }
 }
 

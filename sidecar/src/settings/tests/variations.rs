@@ -11,7 +11,7 @@ fn doubts(variables: &[(&str, &str)]) -> String {
 }
 
 #[test]
-fn stray_characters_from_an_env_file_are_kept_with_a_warning() {
+fn stray_characters_from_an_env_file_are_refused() {
     for (variable, value, words) in [
         ("MUSTER_NAME", "\"web-1\"", "quotes"),
         ("MUSTER_NAME", "'web-1'", "quotes"),
@@ -22,11 +22,11 @@ fn stray_characters_from_an_env_file_are_kept_with_a_warning() {
         ("MUSTER_TAGS", "\"role=worker,zone=a\"", "quotes"),
         ("MUSTER_TAGS", "role=\"worker\"", "quotes"),
     ] {
-        let doubts = doubts(&[(variable, value)]);
-        let expected = format!(" with {words}, which is treated as part of the value");
+        let error = load(&[], &[(variable, value)]).expect_err(value);
+        let error = error.0[0].to_string();
         assert!(
-            doubts.starts_with(variable) && doubts.contains(&expected),
-            "{variable}={value:?}: {doubts:?}"
+            error.starts_with(variable) && error.contains(&format!(" with {words}; remove")),
+            "{variable}={value:?}: {error}"
         );
     }
     let clean = [
@@ -35,9 +35,9 @@ fn stray_characters_from_an_env_file_are_kept_with_a_warning() {
         ("MUSTER_TAGS", "role=worker, zone=a,empty=\r"),
     ];
     assert_eq!(doubts(&clean), "");
-    let flag = load(&["--name", "\"web-1\""], &[]).expect("a name may have quotes");
-    assert_eq!(flag.name.as_str(), "\"web-1\"");
-    assert!(flag.doubts()[0].starts_with("--name: "));
+    assert!(load(&["--name", "\"web-1\""], &[]).is_err());
+    let marked = load(&["--name", "literal:\"web-1\""], &[]).expect("a name may have quotes");
+    assert_eq!(marked.name.as_str(), "\"web-1\"");
 }
 
 #[test]
@@ -128,18 +128,31 @@ fn load_among(flags: &[&str], variables: &[(&str, &str)]) -> Result<Settings, Se
 }
 
 #[test]
-fn unknown_variable_warns_with_a_suggestion() {
+fn a_variable_that_resembles_a_setting_is_refused() {
     for (variable, meant) in [
-        ("MUSTER_KEYFILE", ", did you mean \"MUSTER_KEY_FILE\"?"),
-        ("MUSTER_SEEDS", ", did you mean \"MUSTER_JOIN\"?"),
-        ("MUSTER_TAG", ", did you mean \"MUSTER_TAGS\"?"),
-        ("MUSTER_DATADIR", ", did you mean \"MUSTER_DATA_DIR\"?"),
-        ("MUSTER_CONFG", ", did you mean \"MUSTER_CONFIG\"?"),
-        ("MUSTER_FAVOURITE_COLOUR", ""),
+        ("KEYFILE", "KEY_FILE"),
+        ("SEEDS", "JOIN"),
+        ("SEED_NODES", "JOIN"),
+        ("SERVERS", "JOIN"),
+        ("JOIN_ADDR", "JOIN"),
+        ("BOOTSTRAP_EXPECT", "EXPECT"),
+        ("DATACENTER", "CLUSTER"),
+        ("CLUSTER_NAME", "CLUSTER"),
+        ("BIND_PORT", "BIND"),
+        ("TAG", "TAGS"),
+        ("DATADIR", "DATA_DIR"),
+        ("CONFG", "CONFIG"),
     ] {
-        let settings =
-            load_among(&[], &[(variable, "x")]).expect("an unknown variable is not an error");
-        let expected = format!("{variable}: unknown variable \"{variable}\"{meant}");
+        let variable = format!("MUSTER_{variable}");
+        let error = load_among(&[], &[(&variable, "1")]).expect_err(&variable);
+        let expected = format!(
+            "{variable}: unknown variable \"{variable}\", did you mean \"MUSTER_{meant}\"?"
+        );
+        assert_eq!(error.to_string(), super::refused(&[&expected]));
+    }
+    for variable in ["MUSTER_VERSION", "MUSTER_IMAGE_TAG", "MUSTER_HOME"] {
+        let settings = load_among(&[], &[(variable, "x")]).expect(variable);
+        let expected = format!("{variable}: unknown variable \"{variable}\"");
         assert_eq!(settings.doubts(), [expected]);
     }
     let reachable = ["--bind", "10.0.0.1"];
@@ -171,13 +184,21 @@ fn kubernetes_and_command_variables_are_ignored() {
         ("MUSTER_NODES_SERVICE_HOST", "10.0.0.1"),
         ("MUSTER_NODES_PORT_7946_UDP", "udp://10.0.0.1:7946"),
         ("MUSTER_EMPTY", ""),
+        ("MUSTER_HTTP_PORT", "tcp://10.0.0.1:7980"),
+        ("MUSTER_DNS_SERVICE_HOST", "10.0.0.1"),
         ("MUSTER_APP", "web"),
+        ("MUSTER_BIN", "/usr/bin/muster"),
+        ("MUSTER_CALL_FROM", "n1"),
+        ("MUSTER_CALL_TOPIC", "resize"),
+        ("MUSTER_CAUSE", "killed"),
+        ("MUSTER_LOCK_TOKEN", "1"),
+        ("MUSTER_SERVICE", "web"),
     ];
     let settings = load_among(&[], &service).expect("they are ignored");
     assert!(settings.doubts().is_empty(), "{:?}", settings.doubts());
     let taken = TABLE
         .iter()
-        .find(|setting| unread::is_of_kubernetes(&setting.variable()));
+        .find(|setting| unread::is_of_kubernetes(&setting.variable(), "tcp://"));
     assert_eq!(taken.map(|setting| setting.name), None);
 }
 
@@ -202,14 +223,8 @@ fn seed_without_a_port_gets_the_default_port() {
 
 #[test]
 fn an_address_with_a_zone_is_named_as_such() {
-    // The other seeds may work.
-    let settings = load(&["--join", "[fe80::5%eth0]:7946,db1"], &[]).expect("one seed is valid");
-    let doubts = settings.doubts().join("\n");
-    assert!(
-        doubts.contains("[fe80::5%eth0]:7946 is unreachable"),
-        "{doubts}"
-    );
     for (flag, address) in [
+        ("--join", "[fe80::5%eth0]:7946,db1"),
         ("--advertise", "fe80::5%eth0"),
         ("--bind", "[fe80::5%2]:7946"),
     ] {
@@ -238,40 +253,6 @@ fn the_examples_of_the_packaged_file_are_settings() {
         .collect();
     assert!(examples.len() > 5, "{text}");
     assert_eq!(load_file(&examples.join("\n")).map(drop), Ok(()));
-}
-
-#[test]
-fn a_tag_with_the_name_of_a_setting_is_reported() {
-    let text = "[tags]\nzone = \"a\"\nlog_level = \"warn\"\nkey-file = \"secret\"\n";
-    let warnings = load_file(text).expect("they are valid tags").doubts();
-    assert_eq!(warnings.len(), 2, "{warnings:?}");
-    let warnings = warnings.join("\n");
-    for expected in [
-        ":3:13: log_level is a tag here and does not change the setting log_level; ",
-        ":4:12: key-file is a tag here and does not change the setting key_file; ",
-        "above the first [table] header",
-    ] {
-        assert!(warnings.contains(expected), "{warnings}");
-    }
-    assert!(!warnings.contains("secret"), "{warnings}");
-    let warnings = doubts(&[("MUSTER_TAGS", "zone=a,preset=wan")]);
-    assert!(warnings.starts_with("MUSTER_TAGS: preset is a tag here"));
-    assert_eq!(doubts(&[("MUSTER_TAGS", "zone=name,names=a")]), "");
-}
-
-#[test]
-fn an_error_names_the_setting_that_became_a_tag() {
-    for (text, expected) in [
-        ("[tags]\njoin = [\"db1\"]\n", "join is a tag here"),
-        ("[tags]\nexpect = 3\n", "expect is a tag here"),
-        (
-            "bind = \"0.0.0.0\"\n[tags]\nkey_file = \"keys\"\n",
-            "key_file is a tag here",
-        ),
-    ] {
-        let error = load_file(text).expect_err(text);
-        assert_eq!(error.matches(expected).count(), 1, "{error}");
-    }
 }
 
 #[test]

@@ -10,6 +10,7 @@ use muster_client::shapes::{Check, Registration};
 
 use super::Wanted;
 use crate::cli::wrapper::http_check::HttpCheckArgs;
+use crate::settings::literal;
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Service")]
@@ -42,7 +43,7 @@ pub(crate) struct EndpointArgs {
     tag: Vec<String>,
 
     /// Metadata of the endpoint; can be repeated
-    #[arg(long, value_name = "KEY=VALUE", requires = "endpoint", value_parser = pair)]
+    #[arg(long, value_name = "KEY=VALUE", requires = "endpoint", value_parser = literal::pair)]
     meta: Vec<(String, String)>,
 
     /// On TERM or the stop signal, unlist the endpoint and wait this long before forwarding the
@@ -119,9 +120,4 @@ impl ServiceArgs {
             ca_file,
         }
     }
-}
-
-fn pair(text: &str) -> Result<(String, String), &'static str> {
-    let (key, value) = text.split_once('=').ok_or("write it as KEY=VALUE")?;
-    Ok((key.to_owned(), value.to_owned()))
 }

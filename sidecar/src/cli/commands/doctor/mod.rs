@@ -16,7 +16,6 @@ mod service_dir;
 mod services;
 mod zones;
 
-use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -233,9 +232,6 @@ fn of_agent(agent: &Agent, config: Option<&Path>) -> Vec<Finding> {
     let named = config.filter(|file| own != Some(*file));
     findings.extend((own.is_some() || named.is_none()).then(|| files::config(own)));
     findings.extend(named.map(|file| files::config(Some(file))));
-    let me = agent.alive.iter().find(|member| member.name == status.name);
-    let tags = me.into_iter().flat_map(|me| me.tags.keys());
-    findings.extend(misplaced_settings(own.into_iter().chain(named), tags));
     let of_disk = disk::Agent {
         votes: status.role == "voter",
         failed: status.memory_failed,
@@ -248,27 +244,6 @@ fn of_agent(agent: &Agent, config: Option<&Path>) -> Vec<Finding> {
     findings.extend(keys::check(path, &keys::Agent::of(Some(status.pid))));
     findings.push(host::descriptors(Some(status)));
     findings
-}
-
-/// Tags with the name of a setting, in these settings files or among the published `tags`.
-fn misplaced_settings<'a>(
-    files: impl Iterator<Item = &'a Path>,
-    tags: impl Iterator<Item = &'a String>,
-) -> Vec<Finding> {
-    let mut found: BTreeMap<String, String> = BTreeMap::new();
-    for key in tags {
-        if let Some(setting) = settings::setting_named_by_tag(key) {
-            let text = format!("{key} is a tag and does not change the setting {setting}");
-            found.insert(key.clone(), text);
-        }
-    }
-    // These replace the above, because they include the line number.
-    let in_files = files.flat_map(settings::misplaced_in_file);
-    found.extend(in_files.map(|(key, problem)| (key, problem.to_string())));
-    let advice = "check the effective settings with `muster settings`; if the tag is intended, \
-                  rename it or ignore this warning";
-    let warn = |text| Finding::warn("settings", text, advice);
-    found.into_values().map(warn).collect()
 }
 
 /// Runs the checks that need no agent.

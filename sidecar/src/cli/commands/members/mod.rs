@@ -34,7 +34,7 @@ pub(crate) struct MembersArgs {
     name: Vec<String>,
 
     /// Show only members with this tag; if a key is repeated, any of its values matches
-    #[arg(long, value_name = "K=V", value_parser = super::tag::pair)]
+    #[arg(long, value_name = "K=V", value_parser = crate::settings::literal::pair)]
     tag: Vec<(String, String)>,
 
     /// Show only members that run this app; if repeated, any of the apps matches

@@ -33,9 +33,8 @@ const KEYS: [(&str, &str); 17] = [
 pub(super) fn with_consequences(settings: &Entries) -> Vec<String> {
     let mut found = Vec::new();
     for (key, node) in settings.iter().filter(is_on) {
-        let inner = inner_keys(node)
-            .into_iter()
-            .map(|inner| format!("{key}.{inner}"));
+        let inner = node.block_entries().into_iter().filter(is_on);
+        let inner = inner.map(|(inner, _)| format!("{key}.{inner}"));
         for path in [key.clone()].into_iter().chain(inner) {
             let path = path.to_ascii_lowercase();
             let known = KEYS
@@ -54,17 +53,4 @@ fn is_on((_, node): &&(String, Node)) -> bool {
         node.content,
         Content::Scalar(Value::Bool(false) | Value::Null)
     )
-}
-
-/// HCL's tools write a block as a list of one object.
-fn inner_keys(node: &Node) -> Vec<&str> {
-    match &node.content {
-        Content::Object(entries) => entries
-            .iter()
-            .filter(is_on)
-            .map(|(key, _)| key.as_str())
-            .collect(),
-        Content::List(blocks) => blocks.iter().flat_map(inner_keys).collect(),
-        Content::Scalar(_) => Vec::new(),
-    }
 }

@@ -4,6 +4,7 @@
 //! checks. `crate::service::consul` translates each of them.
 
 mod definitions;
+mod demands;
 mod hcl;
 mod hcl1;
 mod ignored;
@@ -17,6 +18,7 @@ use std::path::{Path, PathBuf};
 use muster_swim::limits;
 
 use self::definitions::Definitions;
+pub(in crate::settings) use self::demands::Demand;
 use self::tree::{Invalid, Node};
 use super::{Defined, other};
 use crate::service::{FieldError, Origin, consul};
@@ -113,6 +115,10 @@ impl ConsulFile {
             text += &format!(". These change answers: {}", consequences.join(", "));
         }
         Some(other(place, text))
+    }
+
+    pub(super) fn demands(&self) -> Vec<Demand> {
+        demands::find(&self.definitions.settings, |offset| self.place(offset))
     }
 
     fn problem(&self, definition: &Node, error: FieldError) -> Problem {

@@ -24,6 +24,15 @@ pub(super) enum Content {
 }
 
 impl Node {
+    /// The entries of a block, which HCL's tools write as a list of one object.
+    pub(super) fn block_entries(&self) -> Vec<&(String, Node)> {
+        match &self.content {
+            Content::Object(entries) => entries.iter().collect(),
+            Content::List(blocks) => blocks.iter().flat_map(Node::block_entries).collect(),
+            Content::Scalar(_) => Vec::new(),
+        }
+    }
+
     /// The elements of a list. Any other value but null counts as a list of one.
     pub(super) fn into_elements(self) -> Vec<Node> {
         match self.content {
