@@ -1,18 +1,20 @@
 //! Access control for the local API, based on the peer credentials of a connection.
 
 mod accounts;
+mod current;
 mod rights;
 
-use std::cell::RefCell;
 use std::fmt;
 use std::fs;
 use std::io;
 use std::os::fd::AsFd;
 
+use ipnet::IpNet;
 use nix::sys::socket::{getsockopt, sockopt};
 
 pub use self::accounts::UnknownName;
 pub(crate) use self::accounts::{AccountKind, KnownIds, user_name};
+pub(crate) use self::current::CurrentRules;
 pub(crate) use self::rights::{CONSUL_HTTP, Grant, Requester, RightKind, Rights};
 use crate::proc_status::StatusFile;
 
@@ -87,45 +89,81 @@ impl Class {
     }
 }
 
-/// Who belongs to which class.
-#[derive(Debug)]
+/// The settings that grant access to any listener.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Lists {
+    pub(crate) access: Access,
+    pub(crate) app_users: Vec<String>,
+    pub(crate) app_groups: Vec<String>,
+    pub(crate) rights: Rights,
+    pub(crate) http_hosts: Vec<String>,
+    pub(crate) consul_write_from: Vec<IpNet>,
+}
+
+/// Who may do what.
+#[derive(Clone, Debug)]
 pub(crate) struct Rules {
-    access: Access,
-    app_users: Vec<String>,
-    app_groups: Vec<String>,
+    pub(crate) lists: Lists,
     /// The ids of the users and the groups that the lists name. No request waits for a lookup.
-    pub(crate) user_ids: RefCell<KnownIds>,
-    pub(crate) group_ids: RefCell<KnownIds>,
+    user_ids: KnownIds,
+    group_ids: KnownIds,
 }
 
 impl From<Access> for Rules {
     fn from(access: Access) -> Rules {
-        Rules::new(access, Vec::new(), Vec::new())
+        Rules::new(Lists {
+            access,
+            ..Lists::default()
+        })
     }
 }
 
 impl Rules {
     /// Resolves the names in the lists. Blocks.
-    pub(crate) fn new(access: Access, app_users: Vec<String>, app_groups: Vec<String>) -> Rules {
-        let users = [&access.read_users, &app_users, &access.allow_users];
-        let groups = [&access.read_groups, &app_groups, &access.allow_groups];
+    pub(crate) fn new(lists: Lists) -> Rules {
+        let access = &lists.access;
+        let users = [&access.read_users, &lists.app_users, &access.allow_users];
+        let groups = [&access.read_groups, &lists.app_groups, &access.allow_groups];
+        let users = users.into_iter().flatten();
+        let groups = groups.into_iter().flatten();
         Rules {
-            user_ids: KnownIds::new(AccountKind::User, users.into_iter().flatten()).into(),
-            group_ids: KnownIds::new(AccountKind::Group, groups.into_iter().flatten()).into(),
-            access,
-            app_users,
-            app_groups,
+            user_ids: KnownIds::new(AccountKind::User, users),
+            group_ids: KnownIds::new(AccountKind::Group, groups),
+            lists,
         }
+    }
+
+    /// Whether a user or a group is given by name, so that its ID can change.
+    pub(crate) fn has_names(&self) -> bool {
+        !(self.user_ids.is_empty() && self.group_ids.is_empty()) || self.lists.rights.has_names()
+    }
+
+    /// Resolves the names again. Blocks.
+    pub(crate) fn refreshed(mut self) -> Rules {
+        self.lists.rights = self.lists.rights.refreshed();
+        Rules {
+            lists: self.lists,
+            user_ids: self.user_ids.refreshed(),
+            group_ids: self.group_ids.refreshed(),
+        }
+    }
+
+    /// Keeps the last ID of each name whose lookup has failed.
+    fn inherit_ids(&mut self, earlier: &Rules) {
+        self.user_ids.inherit(&earlier.user_ids);
+        self.group_ids.inherit(&earlier.group_ids);
+        self.lists.rights.inherit_ids(&earlier.lists.rights);
     }
 
     /// Whether opening the socket is not enough for read access.
     pub(crate) fn restricts_reading(&self) -> bool {
-        !(self.access.read_users.is_empty() && self.access.read_groups.is_empty())
+        let access = &self.lists.access;
+        !(access.read_users.is_empty() && access.read_groups.is_empty())
     }
 
     /// Whether the peer is in this class or a higher one.
     pub(crate) fn grants(&self, peer: &Peer, class: Class) -> bool {
-        let access = &self.access;
+        let access = &self.lists.access;
         match class {
             Class::Read => {
                 !self.restricts_reading()
@@ -134,10 +172,10 @@ impl Rules {
             }
             Class::App => {
                 self.grants(peer, Class::Admin)
-                    || self.is_among(peer, &self.app_users, &self.app_groups)
+                    || self.is_among(peer, &self.lists.app_users, &self.lists.app_groups)
             }
             Class::Admin => {
-                [0, rustix::process::geteuid().as_raw()].contains(&peer.uid)
+                peer.is_always_admin()
                     || self.is_among(peer, &access.allow_users, &access.allow_groups)
             }
         }
@@ -145,7 +183,7 @@ impl Rules {
 
     /// Whether the peer is one of these users or in one of these groups.
     fn is_among(&self, peer: &Peer, users: &[String], groups: &[String]) -> bool {
-        let (user_ids, group_ids) = (self.user_ids.borrow(), self.group_ids.borrow());
+        let (user_ids, group_ids) = (&self.user_ids, &self.group_ids);
         users
             .iter()
             .any(|user| user_ids.get(user) == Some(peer.uid))
@@ -193,6 +231,11 @@ impl Peer {
         let mut file = StatusFile::open(u32::try_from(self.pid).ok()?).ok()?;
         let status = file.read().ok()?;
         (status.uid == self.uid && status.gid == self.gid).then_some(status.groups)
+    }
+
+    /// Whether it is root or the agent's user, whose access no setting restricts.
+    pub(crate) fn is_always_admin(&self) -> bool {
+        [0, rustix::process::geteuid().as_raw()].contains(&self.uid)
     }
 
     fn is_in_group(&self, gid: u32) -> bool {

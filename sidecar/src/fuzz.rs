@@ -89,8 +89,8 @@ fn consul_request(target: &[u8], catalog: &Arc<SharedCatalog>) -> Option<serde_j
     let consul = Consul {
         identity: sample::identity(),
         confirmations: smol::channel::bounded(1).0,
-        writes: crate::api::ConsulWrites::new(&[], smol::channel::bounded(1).0),
-        hosts: Vec::new(),
+        writes: crate::api::ConsulWrites::new(smol::channel::bounded(1).0),
+        rules: crate::access::CurrentRules::default(),
         catalog: Arc::clone(catalog),
         answers: crate::api::ConsulAnswers::default(),
     };

@@ -122,6 +122,14 @@ impl KnownIds {
         self
     }
 
+    /// Fills in the names that could not be resolved, so that a reload during an outage of the
+    /// directory locks nobody out. A name that does not exist has made the settings invalid.
+    pub(super) fn inherit(&mut self, earlier: &KnownIds) {
+        for (name, id) in &mut self.ids {
+            *id = id.or(earlier.get(name));
+        }
+    }
+
     /// The id that a name or a number stands for.
     pub(super) fn get(&self, entry: &str) -> Option<u32> {
         entry.parse().ok().or_else(|| *self.ids.get(entry)?)

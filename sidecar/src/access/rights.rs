@@ -128,6 +128,11 @@ impl Rights {
         }
     }
 
+    pub(super) fn inherit_ids(&mut self, earlier: &Rights) {
+        self.user_ids.inherit(&earlier.user_ids);
+        self.group_ids.inherit(&earlier.group_ids);
+    }
+
     pub(crate) fn allows(&self, requester: Requester<'_>, kind: RightKind, name: &str) -> bool {
         let mut granted = self.granted_to(requester);
         !self.is_set() || granted.any(|right| right.covers(kind, name))

@@ -212,7 +212,7 @@ impl EventLoop {
             }
             if self.has_new_address {
                 self.requests.close();
-                return Ok(End::NewAddress(self.handle.tags()));
+                return Ok(End::NewAddress(self.runtime_changes()));
             }
             if let Some(signal) = self.second_signal {
                 let (signal, code) = (signal.as_str(), signal.exit_code());
@@ -571,8 +571,8 @@ impl EventLoop {
             }
             Stop::NameFree => {
                 let now = self.handle.clock().now();
-                let tags = self.handle.tags();
-                let free = self.handle.read(|node| End::name_free(node, tags, now));
+                let changes = self.runtime_changes();
+                let free = self.handle.read(|node| End::name_free(node, changes, now));
                 (Err(CommandError::Stopping), Ok(free))
             }
             Stop::NameTaken { addr, instance } => {

@@ -22,10 +22,10 @@ use super::blocking;
 use super::command::{Command, CommandError, Outcome, ReloadAnswer, ReloadError, Request};
 use super::features::Runs;
 use super::recorder::Recorder;
-use super::rights::CurrentRights;
 use super::states::States;
 use super::storage::StoreMetrics;
 use super::trigger::{JobId, Trigger};
+use crate::access::CurrentRules;
 use crate::agent::EventLog;
 use crate::catalog::SharedCatalog;
 use crate::clock::Clock;
@@ -83,7 +83,7 @@ struct Shared {
     /// Weak, because its tasks have handles.
     executor: RefCell<Weak<LocalExecutor<'static>>>,
     listeners: Cell<Listeners>,
-    rights: RefCell<CurrentRights>,
+    rules: CurrentRules,
     /// The format of the data directory at the start, if there is one.
     found_format: Cell<Option<u64>>,
 }
@@ -134,7 +134,7 @@ impl Handle {
             cleanup: RefCell::default(),
             executor: RefCell::default(),
             listeners: Cell::default(),
-            rights: RefCell::default(),
+            rules: CurrentRules::default(),
             found_format: Cell::default(),
             node: RefCell::new(node),
             log,
@@ -261,8 +261,8 @@ impl Handle {
         let _ = self.0.store.set(metrics);
     }
 
-    pub(super) fn current_rights(&self) -> RefMut<'_, CurrentRights> {
-        self.0.rights.borrow_mut()
+    pub(crate) fn rules(&self) -> &CurrentRules {
+        &self.0.rules
     }
 
     pub(crate) fn set_found_format(&self, format: Option<u64>) {

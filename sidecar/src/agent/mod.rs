@@ -26,7 +26,6 @@ mod recorder;
 pub(crate) mod report;
 pub(crate) mod required_app;
 pub(crate) mod resume_key;
-mod rights;
 mod sockets;
 pub(crate) mod state_file;
 mod states;
@@ -179,25 +178,31 @@ impl AgentError {
 pub(crate) enum End {
     /// It left the cluster as requested.
     Left,
-    /// The host has got a better address to advertise. These are its last tags.
-    NewAddress(TagState),
+    /// The host has got a better address to advertise.
+    NewAddress(RuntimeChanges),
     /// It had lost its name to another member, and the name is now free.
     NameFree {
         /// The voters' addresses, through which the next instance can rejoin even without seeds.
         voters: Vec<String>,
-        /// Its last tags.
-        tags: TagState,
+        changes: RuntimeChanges,
     },
 }
 
+/// What has changed while an instance ran, and holds for the next one in this process.
+pub(crate) struct RuntimeChanges {
+    pub(crate) tags: TagState,
+    /// The settings of the last reload.
+    pub(crate) settings: Box<Settings>,
+}
+
 impl End {
-    fn name_free(node: &Node, tags: TagState, now: Time) -> End {
+    fn name_free(node: &Node, changes: RuntimeChanges, now: Time) -> End {
         let voters = node.agreement(now).voters;
         let known = voters.iter().filter_map(|name| node.member(name.as_str()));
         let others = known.filter(|member| !member.is_self);
         End::NameFree {
             voters: others.map(|member| member.addr.to_string()).collect(),
-            tags,
+            changes,
         }
     }
 }

@@ -1,8 +1,6 @@
 //! The names and ids of users and groups, which are looked up outside the event loop.
 
 use std::collections::BTreeMap;
-use std::future::pending;
-use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use smol::Timer;
@@ -10,7 +8,7 @@ use smol::future::or;
 use smol::lock::Mutex;
 
 use super::blocking;
-use crate::access::{Rules, user_name};
+use crate::access::{CurrentRules, Rules, user_name};
 
 /// How long a name is cached. Many cron jobs start together.
 const FRESH: Duration = Duration::from_secs(10);
@@ -19,7 +17,7 @@ const FRESH: Duration = Duration::from_secs(10);
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How often the names in the access rules are resolved again.
-pub(super) const REFRESH: Duration = Duration::from_secs(5);
+const REFRESH: Duration = Duration::from_secs(5);
 
 /// Its lock allows one lookup at a time.
 #[derive(Debug, Default)]
@@ -45,17 +43,12 @@ impl UserNames {
 }
 
 /// Keeps the ids of the rules current, so that a deleted user loses its access. It never returns.
-pub(crate) async fn refresh_ids(rules: Rc<Rules>) {
-    let mut tables = vec![&rules.user_ids, &rules.group_ids];
-    tables.retain(|table| !table.borrow().is_empty());
-    if tables.is_empty() {
-        return pending().await;
-    }
+pub(crate) async fn refresh_ids(current: CurrentRules) {
     loop {
+        current.until(Rules::has_names).await;
         Timer::after(REFRESH).await;
-        for table in &tables {
-            let known = table.borrow().clone();
-            table.replace(blocking::run(move || known.refreshed()).await);
-        }
+        let before = current.get();
+        let known = Rules::clone(&before);
+        current.update_ids(&before, blocking::run(move || known.refreshed()).await);
     }
 }

@@ -21,7 +21,7 @@ use super::listener::{self, Acceptor, Caller, ListenerName};
 use super::routes::Handler;
 use super::server::{Bounds, serve};
 use super::state::Shared;
-use crate::access::{Access, Peer};
+use crate::access::{Access, Lists, Peer, Rules};
 use crate::agent::events::EventLog;
 use crate::agent::{Command, CommandError, Handle, KeyCommand, Outcome, Request};
 use crate::clock::Clock;
@@ -141,11 +141,15 @@ impl Member {
             read_users: vec![READER.to_string()],
             ..Access::default()
         };
+        self.handle.rules().replace(Rules::new(Lists {
+            access,
+            http_hosts: vec!["muster.example".to_owned()],
+            ..Lists::default()
+        }));
         let bounds = Bounds::default();
         Handler {
-            shared: Rc::new(Shared::new(self.handle.clone(), access)),
+            shared: Rc::new(Shared::new(self.handle.clone())),
             listener,
-            hosts: vec!["muster.example".to_owned()],
             keep_alive: bounds.keep_alive,
             body_timeout: bounds.body_timeout,
         }

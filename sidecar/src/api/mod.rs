@@ -21,8 +21,6 @@ pub(crate) mod testing;
 mod tests;
 mod ui;
 
-use std::rc::Rc;
-
 use smol::future::or;
 
 pub(crate) use consul::{Consul, ConsulAnswers, ConsulWrites};
@@ -38,7 +36,7 @@ pub use crate::{
     settings::PATH_BYTES,
 };
 
-use crate::access::Rules;
+use crate::access::{Lists, Rules};
 use crate::agent::resume_key::ResumeKey;
 use crate::agent::{Handle, refresh_ids};
 
@@ -57,19 +55,25 @@ pub async fn serve_until(
     access: Access,
     stop: impl Future<Output = ()>,
 ) {
-    serve_with_rules(listener, http, handle, access.into(), stop).await;
+    let http_hosts = http.iter().flat_map(|http| http.hosts.clone()).collect();
+    handle.rules().replace(Rules::new(Lists {
+        access,
+        http_hosts,
+        ..Lists::default()
+    }));
+    serve_with_rules(listener, http, handle, stop).await;
 }
 
+/// Like [`serve_until`], with the rules that the handle has at the time of each request.
 pub(crate) async fn serve_with_rules(
     listener: Listener,
     http: Option<HttpListener>,
     handle: Handle,
-    rules: Rules,
     stop: impl Future<Output = ()>,
 ) {
     let key = ResumeKey::load(listener.path().to_owned(), handle.paths().data_dir).await;
-    let shared = state::Shared::new(handle, rules).with_key(key);
-    let refresh = refresh_ids(Rc::clone(&shared.rules));
+    let refresh = refresh_ids(handle.rules().clone());
+    let shared = state::Shared::new(handle).with_key(key);
     let serve = server::run(listener, http, shared, server::Bounds::default(), stop);
     or(serve, refresh).await;
 }

@@ -1480,13 +1480,13 @@ paths:
       operationId: reload
       summary: Reload the settings file and the key file.
       description: >-
-        Does the same as `SIGHUP`, and returns the outcome. The agent applies the services, `app_rights`, `check_subnets`,
-        `log_level`, `tags`,
-        `key_file`, `key_grace`, `plaintext`, `restart_grace`, `service_dir`, `outage_tolerance`,
-        `termination_grace`, `lease`, `stall_timeout` and `suspicion`.
+        Does the same as `SIGHUP`, and returns the outcome. The agent applies the services, `service_dir`, `log_level`,
+        `tags`, `key_file`, `key_grace`, `plaintext`, the `read_*`, `app_*` and `allow_*` lists, `http_hosts`,
+        `consul_write_from`, `check_subnets`, `restart_grace`, `outage_tolerance`, `termination_grace`, `lease`,
+        `stall_timeout` and `suspicion`.
       responses:
         200:
-          description: The agent has applied the settings and keys.
+          description: The agent has applied the keys, and all settings except those in `restart_needed`.
           json: Reloaded
       errors: [SettingsRefused]
 

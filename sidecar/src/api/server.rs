@@ -22,6 +22,7 @@ use smol::future::{or, yield_now};
 use smol::{LocalExecutor, Timer};
 
 use super::body::ResponseBody;
+use super::listener::admission::AdmittedBody;
 use super::listener::hyper_io::HyperIo;
 use super::listener::slot_body::SlotBody;
 use super::listener::slots::{PerUsage, Permit, Slot, Slots, Usage};
@@ -115,16 +116,9 @@ pub(super) async fn run(
     // The first channel closes when the server stops, and the second when the last connection ends.
     let (stop_sender, stopped) = bounded(1);
     let (alive, ended) = bounded::<Infallible>(1);
-    let server = |name, hosts, bounds| {
-        Server::new(&shared, name, hosts, bounds, stopped.clone(), alive.clone())
-    };
-    let local = server(ListenerName::Socket, Vec::new(), bounds);
-    let hosts = http.as_ref().map(|http| http.hosts.clone());
-    let remote = server(
-        ListenerName::Http,
-        hosts.unwrap_or_default(),
-        bounds.for_tcp(),
-    );
+    let server = |name, bounds| Server::new(&shared, name, bounds, stopped.clone(), alive.clone());
+    let local = server(ListenerName::Socket, bounds);
+    let remote = server(ListenerName::Http, bounds.for_tcp());
     drop((stopped, alive));
     let serving = async {
         let accept_local = local.accept(&executor, &socket);
@@ -218,7 +212,6 @@ impl Server {
     fn new(
         shared: &Rc<Shared>,
         listener: ListenerName,
-        hosts: Vec<String>,
         bounds: Bounds,
         stopped: Receiver<Infallible>,
         alive: Sender<Infallible>,
@@ -226,7 +219,6 @@ impl Server {
         let handler = Handler {
             shared: shared.clone(),
             listener,
-            hosts,
             keep_alive: bounds.keep_alive,
             body_timeout: bounds.body_timeout,
         };
@@ -334,7 +326,7 @@ async fn serve_requests<D: Acceptor>(
     (handler, caller, slot): (&Handler, &Caller, &Rc<Slot>),
     bounds: Bounds,
     stopped: &Receiver<Infallible>,
-) -> hyper::Result<Option<Response<SlotBody<ResponseBody>>>> {
+) -> hyper::Result<Option<Response<SlotBody<AdmittedBody>>>> {
     let read_check = D::read_check(stream);
     let (has_request, lock) = (Cell::new(false), &Cell::new(None));
     let service = service_fn(|mut request: Request<Incoming>| {
@@ -346,7 +338,7 @@ async fn serve_requests<D: Acceptor>(
         // hyper keeps room for this future until the connection closes.
         Box::pin(async move {
             let response = answer(handler, caller, slot, bounds.head_timeout, request).await;
-            if may_take_over && matches!(response.body().inner(), ResponseBody::Lock(_)) {
+            if may_take_over && matches!(response.body().inner().body, ResponseBody::Lock(_)) {
                 lock.set(Some(response));
                 return std::future::pending().await;
             }
@@ -417,7 +409,7 @@ async fn answer(
     slot: &Rc<Slot>,
     idle_timeout: Duration,
     request: Request<Incoming>,
-) -> Response<SlotBody<ResponseBody>> {
+) -> Response<SlotBody<AdmittedBody>> {
     let (usage, path) = (handler.usage(caller, &request), request.uri().path());
     let admitted = slot.claim(usage);
     if let Err(detail) = &admitted
@@ -429,7 +421,11 @@ async fn answer(
             false => Kind::TooManyConnections,
         };
         let response = Problem::new(kind, detail.clone()).respond(Some(path));
-        return SlotBody::then_close(response.map(ResponseBody::Whole));
+        return SlotBody::then_close(
+            response
+                .map(ResponseBody::Whole)
+                .map(AdmittedBody::permanent),
+        );
     }
     let is_set = |name| request.headers().get(name).is_some_and(|it| it == "true");
     let is_stream =
@@ -437,6 +433,10 @@ async fn answer(
     let mut may_reuse = is_set(REUSE) && !is_stream && caller.peer().is_some();
     let buffers = is_set(BUFFER);
     let (head, mut body) = request.into_parts();
+    let is_lasting = matches!(usage, Usage::Watch | Usage::Session);
+    let admission = is_lasting
+        .then(|| handler.admission(caller, &head))
+        .flatten();
     let mut response = handler
         .answer(caller, Request::from_parts(head, &mut body))
         .await;
@@ -447,6 +447,23 @@ async fn answer(
     } else if buffers && let ResponseBody::Call(call) = response.body_mut() {
         call.await_first().await;
     }
+    let is_whole = matches!(
+        response.body(),
+        ResponseBody::Whole(_) | ResponseBody::Chunked(_)
+    );
+    let mut response = match admission.filter(|_| response.status().is_success()) {
+        // A blocking query may have waited for longer than its client had access.
+        Some(admission) if is_whole => match admission.check(&handler.rules()) {
+            Ok(()) => response,
+            Err(problem) => problem.respond(None).map(ResponseBody::Whole),
+        }
+        .map(AdmittedBody::permanent),
+        Some(admission) => {
+            let current = handler.handle.rules().clone();
+            response.map(|body| AdmittedBody::revocable(body, admission, current))
+        }
+        None => response.map(AdmittedBody::permanent),
+    };
     // Closing an idle connection later could lose a request that is being sent on it.
     if admitted.is_err() || !slot.check_room(Usage::Idle) {
         return SlotBody::then_close(response);

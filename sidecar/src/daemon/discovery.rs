@@ -63,8 +63,8 @@ impl Sockets {
             let consul = Consul {
                 identity: handle.read(|node| node.identity()),
                 confirmations: handle.confirm_views(),
-                writes: api::ConsulWrites::new(&settings.consul_write_from, handle.accept_writes()),
-                hosts: settings.http_hosts.clone(),
+                writes: api::ConsulWrites::new(handle.accept_writes()),
+                rules: handle.rules().clone(),
                 catalog: Arc::clone(handle.catalog()),
                 answers: crate::api::ConsulAnswers::default(),
             };

@@ -18,7 +18,6 @@ use smol::channel::{Receiver, bounded};
 pub use embedded::{Orders, run_embedded};
 pub use member::{Member, MemberBuilder, MemberError};
 
-use crate::access::Rules;
 use crate::agent::departure::DepartureFile;
 use crate::agent::state_file::Location;
 use crate::agent::stored_ledgers::LedgerFile;
@@ -109,21 +108,21 @@ async fn run_member(
             serving,
             previous,
         );
-        let tags = match member.await? {
+        let changes = match member.await? {
             End::Left => return Ok(()),
-            End::NewAddress(tags) => tags,
-            End::NameFree { voters, tags } => {
+            End::NewAddress(changes) => changes,
+            End::NameFree { voters, changes } => {
                 tracing::info!(name = %settings.name, "name-free");
                 let voters = voters.into_iter();
                 let more = voters.filter(|seed| !settings.seeds.contains(seed));
                 let more: Vec<String> = more.collect();
                 settings.seeds.extend(more);
                 settings.seeds.truncate(limits::SEEDS);
-                tags
+                changes
             }
         };
-        settings.tags = tags.configured.clone();
-        previous = Some(tags);
+        settings.take_reloadable(*changes.settings);
+        previous = Some(changes.tags);
     }
 }
 
@@ -219,7 +218,7 @@ async fn run_instance(
     handle.set_paths(agent::paths(&settings, data_dir));
     handle.set_executor(&executor);
     handle.set_found_format(store.as_ref().map(Store::found_format));
-    handle.set_rights(settings.rights.clone());
+    handle.rules().replace(settings.rules());
     handle.start_tags(tag_store).await;
     handle.start_history(&settings, data_dir);
     handle.start_services(&settings, services, log.is_none());
@@ -233,16 +232,10 @@ async fn run_instance(
         // Nothing is sent on this channel: closing it is the signal.
         let _ = stopped.recv().await;
     };
-    let rules = Rules::new(
-        settings.access.clone(),
-        settings.app_users.clone(),
-        settings.app_groups.clone(),
-    );
     let api = executor.spawn(api::serve_with_rules(
         listener,
         http,
         handle.clone(),
-        rules,
         until_stopped,
     ));
     let _watchdog = log.as_ref().and_then(|_| {

@@ -95,7 +95,13 @@ fn start(mut command: Command) -> io::Result<(Child, PipeReader)> {
     Ok((child, output))
 }
 
-fn finish(mut child: Child, output: PipeReader, group: &Group, timeout: Duration, warning_status: Option<u16>) -> Finding {
+fn finish(
+    mut child: Child,
+    output: PipeReader,
+    group: &Group,
+    timeout: Duration,
+    warning_status: Option<u16>,
+) -> Finding {
     let pid = Pid::from_child(&child);
     *group.lock() = Some(pid);
     let mut kept = Vec::new();
@@ -167,8 +173,8 @@ fn judge(status: ExitStatus, warning_status: Option<u16>) -> Finding {
     match (status.code(), status.signal()) {
         (Some(0), _) => (AppHealth::Passing, String::new()),
         (Some(code), _) if Some(code) == warning_status.map(i32::from) => {
-(AppHealth::Warning, format!("exit status {code}"))
-}
+            (AppHealth::Warning, format!("exit status {code}"))
+        }
         (Some(code), _) => (AppHealth::Failing, format!("exit status {code}")),
         (None, signal) => (
             AppHealth::Failing,

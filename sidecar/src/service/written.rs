@@ -58,8 +58,8 @@ impl Check {
             Some(Probe::Http(probe)) => http(probe, target),
             Some(Probe::Reported) => json!({ "reported": true }),
             Some(Probe::Exec(exec)) => {
- json!({ "exec": exec.command, "warning_status": exec.warning_status })
-}
+                json!({ "exec": exec.command, "warning_status": exec.warning_status })
+            }
             Some(Probe::Ttl(ttl)) => json!({ "ttl": duration(*ttl) }),
         };
         let labels = json!({

@@ -79,7 +79,7 @@ impl Settings {
         }
     }
 
-    fn value(&self, setting: &Setting) -> Option<Value> {
+    pub(super) fn value(&self, setting: &Setting) -> Option<Value> {
         if let Form::List(list) = setting.form {
             return Some(list(&mut self.clone()).clone().into());
         }

@@ -66,6 +66,11 @@ impl Layer {
         self.values.entry(setting.name).or_default().push(given);
     }
 
+    /// Replaces the values of one setting with those that it has in `other`.
+    pub(super) fn copy_from(&mut self, other: &Layer, name: &'static str) {
+        self.values.insert(name, other.values(name).to_vec());
+    }
+
     fn add_flag(&mut self, setting: &Setting, text: &str, place: &Place) {
         let separator = separator(setting).filter(|_| !matches!(setting.form, Form::Tags));
         for item in items(text, separator) {

@@ -17,6 +17,7 @@ mod misplaced;
 mod preset;
 mod problem;
 mod protocol;
+mod reload;
 mod services;
 mod socket;
 mod state;
@@ -37,7 +38,7 @@ use std::time::Duration;
 use muster_swim::{Config, Name, Plaintext, Tags, limits};
 use tracing::level_filters::LevelFilter;
 
-use crate::access::{Access, CONSUL_HTTP, Grant, Rights};
+use crate::access::{Access, CONSUL_HTTP, Grant, Lists, Rights, Rules};
 use crate::history::Limits;
 use crate::service::ServiceSpec;
 
@@ -290,48 +291,17 @@ impl Settings {
         problem::into_result(problems).map(|()| settings)
     }
 
-    /// Reads the file again, and merges it with the original flags and variables.
-    pub fn reload(&self) -> Result<Settings, SettingsError> {
-        let mut problems = Vec::new();
-        let mut layers = self.given.clone();
-        if let Some(path) = &layers.config {
-            layers.file = file::read(path, Scope::Agent, &mut problems);
-        }
-        let mut settings = merge(layers, &mut problems);
-        settings.parent = self.parent;
-        problem::into_result(problems).map(|()| settings)
-    }
-
-    /// The settings that have changed in the file but take effect only after a restart.
-    pub(crate) fn waiting_for_restart(&self, reloaded: &Settings) -> Vec<&'static str> {
-        let same = |name: &str| {
-            self.given
-                .file
-                .texts(name)
-                .eq(reloaded.given.file.texts(name))
-        };
-        let fixed = TABLE.iter().map(|setting| setting.name);
-        let is_reloadable = |name: &str| {
-            matches!(
-                name,
-                "log_level"
-                    | "app_rights"
-                    | "tags"
-                    | "key_file"
-                    | "key_grace"
-                    | "plaintext"
-                    | "restart_grace"
-                    | "check_subnets"
-                    | "service_dir"
-                    | "outage_tolerance"
-                    | "termination_grace"
-                    | "lease"
-                    | "stall_timeout"
-                    | "suspicion"
-            )
-        };
-        let fixed = fixed.filter(|name| !is_reloadable(name));
-        fixed.filter(|name| !same(name)).collect()
+    /// Resolves the names in the access lists. Blocks.
+    pub(crate) fn rules(&self) -> Rules {
+        let subnets = self.consul_write_from.iter();
+        Rules::new(Lists {
+            access: self.access.clone(),
+            app_users: self.app_users.clone(),
+            app_groups: self.app_groups.clone(),
+            rights: self.rights.clone(),
+            http_hosts: self.http_hosts.clone(),
+            consul_write_from: subnets.filter_map(|text| text.parse().ok()).collect(),
+        })
     }
 
     /// The path of the settings file, if there is one.

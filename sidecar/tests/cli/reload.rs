@@ -1,10 +1,16 @@
 //! Reloading the settings and the key file.
 
 use std::fs;
+use std::io::{Read, Write};
+use std::net::TcpStream;
 use std::os::unix::fs::{PermissionsExt, symlink};
+use std::time::Duration;
 
 use muster_tests::{Agent, Running, TestDir, muster, output, stdout, wait_for};
+use rustix::process::Signal;
 use serde_json::Value;
+
+use crate::consul::send;
 
 const FIRST: &str = "q83vASNFZ4mrze8BI0VniavN7wEjRWeJq83vASNFZ4k=\n";
 const SECOND: &str = "AQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQE=\n";
@@ -61,9 +67,88 @@ fn reload_reports_whether_it_succeeded() {
     assert!(tags().contains("old"));
 
     write_private(&keys, FIRST);
-    let reported = stdout(&mut agent.ask(&["reload"]));
-    assert_eq!(reported, "Reloaded. Restart the agent to apply: rings.\n");
+    assert!(refusal().contains("cannot change rings"), "{}", refusal());
     assert!(tags().contains("new"));
+}
+
+#[test]
+fn reload_changes_who_may_use_the_network_listeners() {
+    let dir = TestDir::new();
+    let config = dir.script("muster.toml", "");
+    let flags = ["--http=127.0.0.1:0", "--consul-http=127.0.0.1:0"];
+    let agent = Agent::start_with(&dir, "n1", &[&flags[..], &["--config", &config]].concat());
+    agent.wait_until_ready();
+    let (http, consul) = (
+        agent.status_field("http"),
+        agent.status_field("consul_http"),
+    );
+    let open = |address: &str, request: &str| {
+        let mut stream = TcpStream::connect(address).expect("the agent listens");
+        let patience = Some(Duration::from_secs(10));
+        stream.set_read_timeout(patience).expect("it is valid");
+        write!(stream, "{request} HTTP/1.0\r\nHost: ops.example\r\n\r\n").expect("it reads");
+        let mut start = [0; 12];
+        stream.read_exact(&mut start).expect("it responds");
+        (start.ends_with(b"200"), stream)
+    };
+    let allowed = || {
+        let write = send(&consul, "PUT /v1/agent/maintenance?enable=false", "", "");
+        let named = [
+            (&http, "GET /v1/members"),
+            (&consul, "GET /v1/status/peers"),
+        ];
+        (
+            named.map(|(address, request)| open(address, request).0),
+            write.0 == 200,
+        )
+    };
+    let reload = |text: &str| {
+        dir.script("muster.toml", text);
+        stdout(&mut agent.ask(&["reload"]));
+    };
+    assert_eq!(allowed(), ([false; 2], false));
+    reload("http_hosts = 'ops.example'\nconsul_write_from = '127.0.0.1'");
+    assert_eq!(allowed(), ([true; 2], true));
+    let (is_open, mut events) = open(&http, "GET /v1/events");
+    reload("");
+    assert_eq!(allowed(), ([false; 2], false));
+    assert!(is_open && events.read_to_end(&mut Vec::new()).is_ok());
+}
+
+/// The agent starts a new instance without exiting when its name is free again.
+#[test]
+fn a_new_instance_keeps_the_reloaded_settings() {
+    let (dir, other_dir) = (TestDir::new(), TestDir::new());
+    let seed = Agent::start(&dir, "n1");
+    let addr = seed.status_field("addr");
+    let flags = ["--non-voting", "--readmission=100ms", "--join", &addr];
+    let config = dir.script("muster.toml", "consul_write_from = '127.0.0.1'");
+    let own = ["--config", &config, "--consul-http=127.0.0.1:0"];
+    let agent = Agent::start_with(&dir, "twin", &[&flags[..], &own].concat());
+    agent.wait_until_ready();
+    dir.script("muster.toml", "");
+    stdout(&mut agent.ask(&["reload"]));
+    let instance = agent.status()["instance"].clone();
+
+    agent.running.signal(Signal::STOP);
+    stdout(&mut seed.ask(&["remove", "twin", "--force"]));
+    let mut usurper = Agent::start_with(&other_dir, "twin", &flags);
+    usurper.wait_until_ready();
+    agent.running.signal(Signal::CONT);
+    let logged = |event: &str| {
+        agent
+            .running
+            .stdout
+            .line(event, |line| line.contains(event))
+    };
+    logged("name-taken");
+    usurper.stop();
+    logged("name-free");
+
+    assert_ne!(agent.status()["instance"], instance);
+    let consul = agent.status_field("consul_http");
+    let write = send(&consul, "PUT /v1/agent/maintenance?enable=false", "", "");
+    assert_eq!(write.0, 405, "{write:?}");
 }
 
 #[test]

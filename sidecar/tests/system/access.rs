@@ -235,6 +235,8 @@ fn a_user_of_a_directory_service_keeps_its_access_in_an_outage_and_loses_it_when
 
     answer("down");
     wait_for_lookups("down", 1);
+    stdout(&mut agent.ask(&["reload"]));
+    assert_allowed(APP, &agent, "tag set a=1");
     answer("hung");
     wait_for_lookups("hung", 1);
     // A reload looks the name up too.

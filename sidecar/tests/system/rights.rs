@@ -231,6 +231,94 @@ fn a_user_ends_what_it_holds_after_its_rights_were_removed() {
     assert!(!history.contains("lock-lost"), "{history}");
 }
 
+fn reload(dir: &TestDir, agent: &Agent, settings: &str) {
+    fs::write(dir.join("muster.toml"), settings).expect("the directory is writable");
+    stdout(&mut agent.ask(&["reload"]));
+}
+
+#[test]
+fn a_reload_applies_each_list_of_users_and_groups() {
+    let dir = TestDir::new();
+    let agent = start(&dir, &[], &[]);
+    for (class, request) in [
+        ("read", "GET /v1/members"),
+        ("app", "PUT /v1/ledgers/a"),
+        ("allow", "PUT /v1/tags/a"),
+    ] {
+        for list in ["users", "groups"] {
+            for (id, is_refused) in [(DB, false), (WEB, true)] {
+                reload(&dir, &agent, &format!("{class}_{list} = [{id}]"));
+                let (status, text) = ask(DB, &agent, request, "");
+                assert_eq!(status == 403, is_refused, "{class}_{list} {id}: {text}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_reload_ends_the_open_requests_of_a_user_that_has_lost_its_access() {
+    let dir = TestDir::new();
+    let agent = start(&dir, &[], &[]);
+    let open = |user: u32, request: &str| {
+        let mut exchange = Exchange::send(user, &agent, request, "");
+        assert_eq!(exchange.response().0, 200, "{request}");
+        exchange
+    };
+    let view = agent.status()["view"].as_u64().expect("a view");
+    let blocking = format!("GET /v1/members?at_least={}&timeout=30s", view + 1);
+    let mut waiting = Exchange::send(DB, &agent, &blocking, "");
+    let ending = [
+        open(DB, "GET /v1/events"),
+        open(DB, "POST /v1/apps/db"),
+        open(DB, "POST /v1/inbox/db"),
+        open(WEB, "POST /v1/inbox/web"),
+    ];
+    let (_app, mut events) = (open(WEB, "POST /v1/apps/web"), open(WEB, "GET /v1/events"));
+    let settings = format!("read_users = 0\napp_users = {WEB}\napp_rights = '{WEB} lock:web'");
+    reload(&dir, &agent, &settings);
+    for mut exchange in ending {
+        while !exchange.line().is_empty() {}
+    }
+    let _second = Agent::start_with(&dir, "n2", &["--join", &agent.status_field("addr")]);
+    assert_eq!(waiting.response().0, 403);
+    while !events.line().contains("n2") {}
+    let state = |app: &str| {
+        let apps = agent.client().member("n1").expect("it is a member").apps;
+        apps[app].state.to_string()
+    };
+    assert_eq!([state("db"), state("web")], ["down", "up"]);
+}
+
+#[test]
+fn the_lock_of_a_user_that_has_lost_its_access_moves_only_after_its_lease() {
+    let dir = TestDir::new();
+    let agent = start(&dir, &[], &[muster_tests::SHORT_TOLERANCE]);
+    let until = |line: &str| serde_json::from_str::<Value>(line).ok()?["until"].as_f64();
+    let acquire = |exchange: &mut Exchange| {
+        let mut line = exchange.response().1;
+        while until(&line).is_none() {
+            line = exchange.line();
+        }
+        until(&line).expect("it is held")
+    };
+    let mut holder = Exchange::send(DB, &agent, "POST /v1/locks/db", "");
+    let mut lease_end = acquire(&mut holder);
+    let mut waiter = Exchange::send(ROOT, &agent, "POST /v1/locks/db", "");
+    reload(&dir, &agent, "");
+    let lines = std::iter::repeat_with(|| holder.line()).take_while(|line| !line.is_empty());
+    // Reading would renew the lease forever.
+    for (count, line) in lines.enumerate() {
+        assert!(count < 10, "the lease is still renewed");
+        lease_end = until(&line).unwrap_or(lease_end);
+    }
+    acquire(&mut waiter);
+    let now = rustix::time::clock_gettime(rustix::time::ClockId::Boottime);
+    let now = Duration::try_from(now)
+        .expect("it is positive")
+        .as_secs_f64();
+    assert!(now >= lease_end, "{now} < {lease_end}");
+}
+
 #[test]
 fn a_leader_that_may_not_publish_its_service_gives_up_the_lock() {
     let dir = TestDir::new();

@@ -7,10 +7,9 @@ use smol::{LocalExecutor, Task};
 use super::super::input::Input;
 use super::super::key_manager::{KeyFileManager, KeyFileOp, Reloaded, WriteKeys};
 use super::super::keys::{self, LoadedKeys};
-use super::super::paths;
+use super::super::{RuntimeChanges, paths};
 use super::EventLoop;
 use crate::agent::command::{ReloadAnswer, ReloadError};
-use crate::settings::Settings;
 
 /// The state of reloading.
 pub(super) struct Reload {
@@ -86,8 +85,8 @@ impl EventLoop {
     /// Completes a reload, once the settings and the key file have been read.
     pub(super) fn on_loaded(&mut self, loaded: Result<Reloaded, Vec<String>>, now: Time) {
         let clients = self.reload.running.take().unwrap_or_default();
-        let outcome = loaded.and_then(|Reloaded { settings, keys }| {
-            self.apply_settings(*settings, keys, now)
+        let outcome = loaded.and_then(|loaded| {
+            self.apply_settings(loaded, now)
                 .map_err(|problem| vec![problem])
         });
         finish(clients, outcome);
@@ -97,14 +96,12 @@ impl EventLoop {
         self.watch_keys();
     }
 
-    /// Applies the log level, tags, timing, keys, rights and services, or nothing if there is an
-    /// error. Returns the changed settings that need a restart.
-    fn apply_settings(
-        &mut self,
-        reloaded: Settings,
-        loaded: LoadedKeys,
-        now: Time,
-    ) -> Result<Vec<&'static str>, String> {
+    /// Applies the log level, tags, timing, keys, access rules and services, or nothing if there is
+    /// an error. Returns the changed settings that need a restart.
+    fn apply_settings(&mut self, loaded: Reloaded, now: Time) -> Result<Vec<&'static str>, String> {
+        let reloaded = *loaded.settings;
+        let waiting = self.at_start.waiting_for_restart(&reloaded);
+        self.current.check_partial_reload(&reloaded, &waiting)?;
         let tags = self.handle.tags();
         let (changed, dropped) = tags.merge(&reloaded.tags);
         if let Some((_, error)) = dropped.first() {
@@ -122,8 +119,8 @@ impl EventLoop {
             self.drain_once();
         }
         self.handle.configure_tags(&reloaded);
-        self.handle.set_rights(reloaded.rights.clone());
-        self.apply_keys(loaded, reloaded.plaintext.unwrap_or_default(), now);
+        self.handle.rules().replace(*loaded.rules);
+        self.apply_keys(loaded.keys, reloaded.plaintext.unwrap_or_default(), now);
         if let Some(log) = &self.log {
             log.set_level(reloaded.log_level);
         }
@@ -134,7 +131,6 @@ impl EventLoop {
                 tracing::warn!(doubt, "doubtful-settings");
             }
         }
-        let waiting = self.at_start.waiting_for_restart(&reloaded);
         if !waiting.is_empty() {
             tracing::warn!(settings = waiting.join(","), "restart-needed");
         }
@@ -143,6 +139,13 @@ impl EventLoop {
         self.handle.set_key_file(key_file);
         self.current = reloaded;
         Ok(waiting)
+    }
+
+    pub(super) fn runtime_changes(&self) -> RuntimeChanges {
+        RuntimeChanges {
+            tags: self.handle.tags(),
+            settings: Box::new(self.current.clone()),
+        }
     }
 
     /// Starts or resumes the checks of the key file for changes, unless a reload is reading it.

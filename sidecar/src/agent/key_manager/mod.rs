@@ -15,6 +15,7 @@ use zeroize::Zeroizing;
 use super::keys::LoadedKeys;
 use super::keys::file::{contents, remove_stale_files, replace};
 use super::keys::{KeyFileError, Parsed, parse};
+use crate::access::Rules;
 use crate::agent::input::Input;
 use crate::clock::Clock;
 use crate::settings::{Settings, SettingsError};
@@ -40,6 +41,7 @@ pub(crate) enum KeyFileOp {
 pub(crate) struct Reloaded {
     pub(in crate::agent) settings: Box<Settings>,
     pub(in crate::agent) keys: LoadedKeys,
+    pub(in crate::agent) rules: Box<Rules>,
 }
 
 /// A keyring to be written.
@@ -100,6 +102,7 @@ impl KeyFileManager {
         let keys = self.load(settings.key_file.as_deref(), clock);
         Ok(Reloaded {
             keys: keys.map_err(|error| vec![error.to_string()])?,
+            rules: Box::new(settings.rules()),
             settings: Box::new(settings),
         })
     }

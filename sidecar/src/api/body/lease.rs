@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, ready};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use muster_swim::Time;
 use smol::Timer;
@@ -131,6 +131,11 @@ impl<L: Lease> LeaseStream<L> {
         self.first.as_ref()
     }
 
+    /// The latest end that the client knows of.
+    pub(crate) fn end(&self, clock: &Clock) -> Option<Instant> {
+        clock.instant(self.until)
+    }
+
     pub(crate) fn client_clock(&self) -> ClientClock {
         self.client.clock
     }
@@ -213,7 +218,7 @@ impl<L: Lease> LeaseStream<L> {
             Effect::Renewed(until) => self.until = self.until.max(until),
             // Ending the response drops the lease. Before its end, that would let the next holder
             // start while this client is still stopping its work.
-            Effect::Lost => self.expiry = clock.instant(self.until).map(Timer::at),
+            Effect::Lost => self.expiry = self.end(clock).map(Timer::at),
             Effect::Finished => self.is_finished = true,
         }
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::task::{Context, Poll, ready};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use muster_client::shapes::ResumableLockLine;
 use muster_swim::{LockSecret, LockUpdate};
@@ -59,6 +59,10 @@ impl LockBody {
             is_stalled: false,
             session: None,
         }
+    }
+
+    pub(super) fn lease_end(&self) -> Option<Instant> {
+        self.stream.end(self.handle.clock())
     }
 
     pub(crate) fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Option<Vec<u8>>> {

@@ -15,7 +15,7 @@ use std::convert::Infallible;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, ready};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use http_body_util::Full;
 use hyper::body::{Body, Bytes, Frame, SizeHint};
@@ -53,6 +53,20 @@ pub(crate) enum ResponseBody {
 }
 
 impl ResponseBody {
+    /// Until when the client may work under the lease of this response.
+    pub(crate) fn lease_end(&self) -> Option<Instant> {
+        match self {
+            ResponseBody::Lock(lock) => lock.lease_end(),
+            ResponseBody::Worker(worker) => worker.lease_end(),
+            ResponseBody::Whole(_)
+            | ResponseBody::Chunked(_)
+            | ResponseBody::Events(_)
+            | ResponseBody::Attached(_)
+            | ResponseBody::Call(_)
+            | ResponseBody::Inbox(_) => None,
+        }
+    }
+
     /// Registers a response that lasts for as long as its client holds something.
     pub(crate) fn open_session(&mut self, open: impl FnOnce() -> Session) {
         match self {

@@ -1,6 +1,7 @@
 //! The streaming response that stays open while a client is a worker of a shard group.
 
 use std::task::{Context, Poll, ready};
+use std::time::Instant;
 
 use muster_swim::{WorkerSecret, WorkerUpdate};
 use smol::channel::Receiver;
@@ -55,6 +56,10 @@ impl WorkerBody {
             secret: None,
             session: None,
         }
+    }
+
+    pub(super) fn lease_end(&self) -> Option<Instant> {
+        self.stream.end(self.handle.clock())
     }
 
     pub(crate) fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Option<Vec<u8>>> {

@@ -38,6 +38,7 @@ use super::listener::tcp::{self, HttpListener};
 use super::listener::timer::HeadTimer;
 use super::routes::add_browser_protections;
 use super::shared_answers::SharedAnswers;
+use crate::access::CurrentRules;
 use crate::catalog::{RoundTrips, SharedCatalog, Snapshot};
 use crate::connection::Connection;
 use crate::listener_thread::{ListenerThread, serve_connections};
@@ -57,7 +58,7 @@ pub(crate) struct Consul {
     /// Takes a channel for the answer: whether the coordinator has confirmed the latest view.
     pub(crate) confirmations: Sender<Sender<bool>>,
     pub(crate) writes: ConsulWrites,
-    pub(crate) hosts: Vec<String>,
+    pub(crate) rules: CurrentRules,
     pub(crate) catalog: Arc<SharedCatalog>,
     pub(crate) answers: ConsulAnswers,
 }
@@ -119,7 +120,9 @@ impl Consul {
         caller: IpAddr,
     ) -> Result<Response<Full<Bytes>>, Refusal> {
         self.check_headers(head)?;
-        self.writes.serve(head, body, caller).await?;
+        let rules = self.rules.get();
+        let subnets = &rules.lists.consul_write_from;
+        self.writes.serve(head, body, caller, subnets).await?;
         Ok(with_body(StatusCode::OK, None, Bytes::new()))
     }
 
@@ -137,7 +140,7 @@ impl Consul {
     }
 
     fn check_headers(&self, head: &Parts) -> Result<(), Refusal> {
-        tcp::check(head, &self.hosts)
+        tcp::check(head, &self.rules.get().lists.http_hosts)
             .map_err(|problem| Refusal(problem.status(), problem.into_detail()))
     }
 
@@ -169,6 +172,8 @@ impl Consul {
         if query.is_consistent && route.index(&self.catalog.snapshot()).is_some() {
             self.confirm_view().await?;
         }
+        // A reload may have removed the host name while this request waited.
+        self.check_headers(head)?;
         let snapshot = self.catalog.snapshot();
         let round_trips = query
             .near
@@ -270,8 +275,8 @@ mod tests {
         let consul = Consul {
             identity: sample::identity(),
             confirmations: bounded(1).0,
-            writes: ConsulWrites::new(&[], bounded(1).0),
-            hosts: Vec::new(),
+            writes: ConsulWrites::new(bounded(1).0),
+            rules: CurrentRules::default(),
             catalog: sample::catalog(&[("web", 3)]),
             answers: ConsulAnswers::default(),
         };

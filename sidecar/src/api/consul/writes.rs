@@ -40,17 +40,12 @@ const ROUTES: [&str; 10] = [
 ];
 
 pub(crate) struct ConsulWrites {
-    subnets: Vec<IpNet>,
     requests: Sender<WriteRequest>,
 }
 
 impl ConsulWrites {
-    pub(crate) fn new(subnets: &[String], requests: Sender<WriteRequest>) -> ConsulWrites {
-        let subnets = subnets
-            .iter()
-            .filter_map(|text| text.parse().ok())
-            .collect();
-        ConsulWrites { subnets, requests }
+    pub(crate) fn new(requests: Sender<WriteRequest>) -> ConsulWrites {
+        ConsulWrites { requests }
     }
 
     /// Only PUT writes, which no web page can send to another site without its consent.
@@ -59,17 +54,18 @@ impl ConsulWrites {
         head: &Parts,
         body: Incoming,
         caller: IpAddr,
+        subnets: &[IpNet],
     ) -> Result<(), Refusal> {
         if head.method != Method::PUT {
             return Err(not_served(head.uri.path()));
         }
         route(head.uri.path()).ok_or_else(|| not_served(head.uri.path()))?;
-        if !self.subnets.iter().any(|subnet| subnet.contains(&caller)) {
+        if !subnets.iter().any(|subnet| subnet.contains(&caller)) {
             let text = format!(
                 "this is Muster, which serves Consul's API read-only to {caller}; to allow writes, \
-                 add its subnet to the setting consul_write_from, and restart the agent"
+                 add its subnet to the setting consul_write_from, and run `muster reload`"
             );
-            let status = match self.subnets.is_empty() {
+            let status = match subnets.is_empty() {
                 true => StatusCode::METHOD_NOT_ALLOWED,
                 false => StatusCode::FORBIDDEN,
             };

@@ -1,6 +1,7 @@
 //! The API's two listeners, the UNIX socket and the TCP address: who their clients are, what those
 //! may do, and the traffic counters.
 
+pub(super) mod admission;
 pub(super) mod hyper_io;
 pub(super) mod last_response;
 pub(super) mod slot_body;
@@ -149,16 +150,10 @@ impl ListenerName {
 
 impl Caller {
     /// Rejects a local client that is not in `class`, and a cross-site request over TCP.
-    pub(crate) fn admit(
-        &self,
-        head: &Parts,
-        class: Class,
-        rules: &Rules,
-        hosts: &[String],
-    ) -> Result<(), Problem> {
+    pub(crate) fn admit(&self, head: &Parts, class: Class, rules: &Rules) -> Result<(), Problem> {
         match self {
             Caller::Local(_) => self.require(class, rules, &head.method),
-            Caller::Remote(_) => tcp::check(head, hosts),
+            Caller::Remote(_) => tcp::check(head, &rules.lists.http_hosts),
         }
     }
 

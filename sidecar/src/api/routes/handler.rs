@@ -23,8 +23,6 @@ const LINES: &str = "application/x-ndjson";
 pub(crate) struct Handler {
     pub(crate) shared: Rc<Shared>,
     pub(crate) listener: ListenerName,
-    /// The host names that are allowed in the `Host` header.
-    pub(crate) hosts: Vec<String>,
     pub(crate) keep_alive: Duration,
     pub(crate) body_timeout: Duration,
 }

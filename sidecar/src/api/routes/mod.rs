@@ -83,7 +83,7 @@ impl Handler {
             Class::Read if endpoint == Endpoint::Events => Usage::Watch,
             Class::Read if request.uri().query().is_some_and(blocks) => Usage::Watch,
             Class::Read => Usage::Read,
-            Class::App | Class::Admin if caller.require(class, &self.rules, method).is_err() => {
+            Class::App | Class::Admin if caller.require(class, &self.rules(), method).is_err() => {
                 Usage::Read
             }
             Class::App if lasting.contains(&endpoint) && method == Method::POST => Usage::Session,
@@ -141,7 +141,7 @@ impl Handler {
         let route = self.route(head.uri.path(), &head.method);
         // Only a client with read access learns which paths exist.
         let needed = route.as_ref().map_or(Class::Read, |route| route.class);
-        caller.admit(&head, needed, &self.rules, &self.hosts)?;
+        caller.admit(&head, needed, &self.rules())?;
         if self.listener == ListenerName::Http
             && let Some(page) = super::ui::serve(&head.method, head.uri.path())
         {
@@ -157,7 +157,7 @@ impl Handler {
         let second = arguments.next().unwrap_or_default();
         let query = parameters(head.uri.query().unwrap_or_default())
             .map_err(|error| Problem::invalid(format!("invalid query: {error}")))?;
-        caller.require(class, &self.rules, &head.method)?;
+        caller.require(class, &self.rules(), &head.method)?;
         if class == Class::App {
             if let Some((kind, position)) = endpoint.right()
                 && !self.is_about_own_holding(caller, (endpoint, &head.method), &argument, &query)
@@ -240,7 +240,7 @@ impl Handler {
             no_parameters(&query)?;
         }
         match endpoint {
-            Endpoint::Status => self.status_for(StatusCode::OK, Some(caller.class(&self.rules))),
+            Endpoint::Status => self.status_for(StatusCode::OK, Some(caller.class(&self.rules()))),
             Endpoint::Members => self.members(&query).await,
             Endpoint::Member if deletes => self.remove(caller, argument, &query).await,
             Endpoint::Member => self.member(&argument, &query).await,

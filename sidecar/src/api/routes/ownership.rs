@@ -113,7 +113,7 @@ impl Handler {
     pub(super) fn limited_peer<'a>(&self, caller: &'a Caller) -> Option<&'a Peer> {
         caller
             .peer()
-            .filter(|peer| !self.rules.grants(peer, Class::Admin))
+            .filter(|peer| !self.rules().grants(peer, Class::Admin))
     }
 
     /// An app that is not attached belongs to nobody. One from a configuration file has no session.
@@ -183,7 +183,7 @@ impl Handler {
         let claim = self
             .handle
             .read(|node| self.ledger_owners.claim(node, name, peer.uid));
-        match claim.owner() == peer.uid || self.rules.grants(peer, Class::Admin) {
+        match claim.owner() == peer.uid || self.rules().grants(peer, Class::Admin) {
             true => Ok(claim),
             false => Err(Problem::not_own(&format!("the ledger {name:?}"), peer)),
         }

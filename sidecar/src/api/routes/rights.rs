@@ -1,27 +1,48 @@
 //! Restricts a client of the class `App` to the names that `app_rights` grants it.
 
 use hyper::Method;
+use hyper::http::request::Parts;
 
 use super::handler::{Handler, Result};
 use super::table::{self, Endpoint, Route};
-use crate::access::{Class, Requester, RightKind, Rights};
+use crate::access::{Class, Requester, RightKind};
 use crate::api::listener::Caller;
+use crate::api::listener::admission::Admission;
 use crate::api::problem::{Kind, Problem};
 
 impl Handler {
     /// Finds a request's route. A tag needs an administrator, unless rights say who may set it.
     pub(super) fn route(&self, path: &str, method: &Method) -> Result<Route> {
         let mut route = table::find(path, method)?;
-        if route.endpoint == Endpoint::Tag && self.handle.read_rights(Rights::is_set) {
+        if route.endpoint == Endpoint::Tag && self.rules().lists.rights.is_set() {
             route.class = Class::App;
         }
         Ok(route)
     }
 
+    /// What a lasting request needs for as long as it is open. `None` if no reload can take that.
+    pub(in crate::api) fn admission(&self, caller: &Caller, head: &Parts) -> Option<Admission> {
+        let Some(peer) = caller.peer() else {
+            return Some(Admission::Remote(Box::new(head.clone())));
+        };
+        if peer.is_always_admin() {
+            return None;
+        }
+        let mut route = self.route(head.uri.path(), &head.method).ok()?;
+        Some(Admission::Local {
+            peer: peer.clone(),
+            class: route.class,
+            topic: route
+                .arguments
+                .pop()
+                .filter(|_| route.endpoint == Endpoint::Inbox),
+        })
+    }
+
     pub(super) fn has_right(&self, caller: &Caller, kind: RightKind, name: &str) -> bool {
         self.limited_peer(caller).is_none_or(|peer| {
-            self.handle
-                .read_rights(|rights| rights.allows(Requester::Local(peer), kind, name))
+            let rights = &self.rules().lists.rights;
+            rights.allows(Requester::Local(peer), kind, name)
         })
     }
 

@@ -58,7 +58,7 @@ impl Handler {
                 let listeners = self.handle.listeners();
                 report.sessions = Some(self.sessions.count() as u64);
                 report.access = class.map(|class| class.as_str().to_owned());
-                report.read_restricted = self.rules.restricts_reading();
+                report.read_restricted = self.rules().restricts_reading();
                 report.http = listeners.http;
                 (report.dns, report.consul_http) = (listeners.dns, listeners.consul_http);
                 report

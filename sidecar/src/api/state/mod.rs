@@ -10,6 +10,7 @@ pub(super) mod sessions;
 
 use std::cell::Cell;
 use std::rc::Rc;
+use std::sync::Arc;
 
 use hyper::body::Bytes;
 
@@ -30,7 +31,6 @@ pub(crate) type Stopping = Rc<Cell<bool>>;
 /// The state that both listeners share.
 pub(crate) struct Shared {
     pub(crate) handle: Handle,
-    pub(crate) rules: Rc<Rules>,
     pub(crate) sessions: Rc<Sessions>,
     pub(crate) secrets: Rc<Secrets>,
     pub(crate) ledger_owners: LedgerOwners,
@@ -51,11 +51,14 @@ impl Shared {
         Shared { secrets, ..self }
     }
 
-    pub(crate) fn new(handle: Handle, rules: impl Into<Rules>) -> Shared {
+    pub(crate) fn rules(&self) -> Arc<Rules> {
+        self.handle.rules().get()
+    }
+
+    pub(crate) fn new(handle: Handle) -> Shared {
         Shared {
             started: handle.clock().now(),
             handle,
-            rules: Rc::new(rules.into()),
             sessions: Rc::default(),
             secrets: Rc::new(Secrets::new(ResumeKey::generate())),
             ledger_owners: LedgerOwners::default(),

@@ -25,7 +25,7 @@ use self::client::{Reply, within};
 use super::listener::tcp::{HttpListener, bind_http};
 use super::server::{Bounds, run};
 use super::state::Shared;
-use crate::access::Access;
+use crate::access::{Access, Lists, Rules};
 use crate::agent::events::EventLog;
 use crate::agent::{Command, CommandError, Handle, Outcome, Request, outcome};
 use crate::clock::Clock;
@@ -276,8 +276,13 @@ impl World {
         stop: Receiver<()>,
     ) -> T {
         let listener = super::bind(&self.path, &self.access).expect("a free path");
-        let shared = Shared::new(self.handle.clone(), self.access.clone());
+        let shared = Shared::new(self.handle.clone());
         let http = self.http.borrow_mut().take();
+        self.handle.rules().replace(Rules::new(Lists {
+            access: self.access.clone(),
+            http_hosts: http.iter().flat_map(|http| http.hosts.clone()).collect(),
+            ..Lists::default()
+        }));
         let (executor, agent_tasks) = (LocalExecutor::new(), Rc::new(LocalExecutor::new()));
         self.handle.set_executor(&agent_tasks);
         let server = async {

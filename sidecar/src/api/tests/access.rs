@@ -8,7 +8,7 @@ use hyper::{Request, Response};
 use muster_swim::{Config, LedgerAnswer};
 use smol::future::or;
 
-use crate::access::{Access, Peer, Rules};
+use crate::access::{Access, Lists, Peer, Rules};
 use crate::agent::{Command, CommandError, LedgerCommand, Outcome};
 use crate::api::body::ResponseBody;
 use crate::api::listener::{Caller, ListenerName};
@@ -54,11 +54,15 @@ fn handler(world: &World) -> Handler {
         allow_users: vec![ADMIN.to_string()],
         ..Access::default()
     };
-    let rules = Rules::new(access, vec![APP.to_string()], vec![OTHER_APP.to_string()]);
+    world.handle.rules().replace(Rules::new(Lists {
+        access,
+        app_users: vec![APP.to_string()],
+        app_groups: vec![OTHER_APP.to_string()],
+        ..Lists::default()
+    }));
     Handler {
-        shared: Shared::new(world.handle.clone(), rules).into(),
+        shared: Shared::new(world.handle.clone()).into(),
         listener: ListenerName::Socket,
-        hosts: Vec::new(),
         keep_alive: world.bounds.keep_alive,
         body_timeout: world.bounds.body_timeout,
     }
@@ -101,8 +105,8 @@ async fn refusal(handler: &Handler, user: u32, request: &str) -> Option<&'static
 #[test]
 fn every_route_admits_exactly_its_classes() {
     let world = World::new(100);
-    let handler = handler(&world);
     world.run(async |_| {
+        let handler = handler(&world);
         let unknown = refusal(&handler, STRANGER, "GET /v1/nothing").await;
         assert_eq!(unknown, Some("read_users"));
         for (path, _, methods) in ROUTES {
@@ -131,7 +135,6 @@ fn every_route_admits_exactly_its_classes() {
 #[test]
 fn an_app_is_changed_only_by_its_own_user_or_an_administrator() {
     let world = World::new(100);
-    let handler = handler(&world);
     // No ledger is orphaned, and every other ledger command is refused.
     let ledgers = async {
         loop {
@@ -143,6 +146,7 @@ fn an_app_is_changed_only_by_its_own_user_or_an_administrator() {
         }
     };
     let client = async {
+        let handler = handler(&world);
         let attached = send(&handler, APP, "POST /v1/apps/web").await;
         assert_eq!(handler.sessions.count(), 1);
         for request in [
@@ -177,8 +181,8 @@ fn the_token_of_a_lock_serves_only_the_user_that_holds_it() {
     let mut config = Config::local();
     config.lease = Duration::from_secs(20);
     let world = World::deciding_with(100, config);
-    let handler = handler(&world);
     world.run(async |_| {
+        let handler = handler(&world);
         let mut held = send(&handler, APP, "POST /v1/locks/db").await;
         let token = loop {
             if let Some(token) = next_line(&mut held).await["token"].as_u64() {
@@ -206,8 +210,8 @@ fn the_token_of_a_lock_serves_only_the_user_that_holds_it() {
 #[test]
 fn a_run_is_reported_only_by_its_user_even_after_the_release() {
     let world = World::with_long_leases();
-    let handler = handler(&world);
     world.run_with_timers(async || {
+        let handler = handler(&world);
         world.until_version_8().await;
         let mut held = send(&handler, APP, "POST /v1/locks/job").await;
         let token = &next_line(&mut held).await["token"];
@@ -227,8 +231,8 @@ fn a_run_is_reported_only_by_its_user_even_after_the_release() {
 #[test]
 fn the_ledger_of_a_lock_serves_only_the_user_that_holds_it() {
     let world = World::with_long_leases();
-    let handler = handler(&world);
     world.run_with_timers(async || {
+        let handler = handler(&world);
         world.until_version_8().await;
         let mut held = send(&handler, APP, "POST /v1/locks/db").await;
         let token = &next_line(&mut held).await["token"];

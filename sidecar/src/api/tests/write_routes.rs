@@ -170,10 +170,10 @@ fn a_change_is_seen_by_readers_and_streams_alike() {
 
 /// Handles a request from `peer`, without a socket.
 async fn ask_as(world: &World, peer: &Peer, method: &str, path: &str) -> Reply {
+    world.handle.rules().replace(world.access.clone().into());
     let handler = Handler {
-        shared: Shared::new(world.handle.clone(), world.access.clone()).into(),
+        shared: Shared::new(world.handle.clone()).into(),
         listener: ListenerName::Socket,
-        hosts: Vec::new(),
         keep_alive: world.bounds.keep_alive,
         body_timeout: world.bounds.body_timeout,
     };

@@ -8,10 +8,12 @@ use crate::cli::output::table::printable;
 
 pub(crate) const HELP: &str = "\
 Does the same as SIGHUP, and waits for the outcome. The agent reads its settings file, key file and
-service files. It applies the services, app_rights, check_subnets, log_level, tags, key_file,
-key_grace, plaintext, restart_grace, service_dir, outage_tolerance, termination_grace, lease,
-stall_timeout and suspicion. Other settings need a restart. If any file has an error, nothing
-changes and the exit status is 1.
+service files. It applies the services, service_dir, log_level, tags, key_file, key_grace,
+plaintext, the read_*, app_* and allow_* lists, http_hosts, consul_write_from, check_subnets,
+restart_grace, outage_tolerance, termination_grace, lease, stall_timeout and suspicion.
+
+Exit status: 0 if all changes are in effect. 1 if a file has an error, in which case nothing
+changes, or if another setting has changed, which needs a restart.
 
 Examples:
   muster reload
@@ -23,5 +25,7 @@ pub(crate) async fn run(client: &AsyncClient) -> Result<(), Failure> {
         return print_line("Reloaded.");
     }
     let pending = printable(&pending.join(", "));
-    print_line(format!("Reloaded. Restart the agent to apply: {pending}."))
+    Err(Failure::Message(format!(
+        "a reload cannot change {pending}; restart the agent. All other changes are in effect"
+    )))
 }

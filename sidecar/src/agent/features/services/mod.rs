@@ -201,11 +201,7 @@ impl Handle {
             is_embedded,
             drain_file: Some(Arc::new(saved.drain_file)),
             configured: Some(Configured::start(self)),
-            registry: Some(Registry::start(
-                self,
-                saved.registry,
-                !settings.consul_write_from.is_empty(),
-            )),
+            registry: Some(Registry::start(self, saved.registry)),
             recent: Recent::start(self, saved.recent),
             ..Services::default()
         };

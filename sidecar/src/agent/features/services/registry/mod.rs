@@ -5,6 +5,7 @@ mod entries;
 mod file;
 mod write;
 
+use std::cell::Cell;
 use std::io;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -35,6 +36,8 @@ pub(super) struct Registry {
     /// It is never held while the disk or the resolver works.
     entries: Mutex<Entries>,
     file: File,
+    /// Whether [`Registry::keep`] runs. An agent without registrations needs no timer.
+    is_kept: Cell<bool>,
 }
 
 /// The file as it was at the start.
@@ -50,17 +53,26 @@ impl Saved {
 }
 
 impl Registry {
-    pub(super) fn start(handle: &Handle, saved: Saved, takes_writes: bool) -> Rc<Registry> {
+    pub(super) fn start(handle: &Handle, saved: Saved) -> Rc<Registry> {
         let Saved { file, contents } = saved;
-        let is_used = takes_writes || !contents.services.is_empty();
+        let has_services = !contents.services.is_empty();
         let registry = Rc::new(Registry {
             entries: Mutex::new(Entries::new(handle, contents)),
             file,
+            is_kept: Cell::new(false),
         });
-        if is_used && let Some(task) = handle.spawn(Rc::clone(&registry).keep(handle.clone())) {
-            task.detach();
+        if has_services {
+            registry.start_keeping(handle);
         }
         registry
+    }
+
+    fn start_keeping(self: &Rc<Registry>, handle: &Handle) {
+        if !self.is_kept.replace(true)
+            && let Some(task) = handle.spawn(Rc::clone(self).keep(handle.clone()))
+        {
+            task.detach();
+        }
     }
 
     async fn keep(self: Rc<Registry>, handle: Handle) {
@@ -100,7 +112,7 @@ impl Registry {
     async fn write_if_granted(&self, handle: &Handle, write: Write) -> Result<(), WriteError> {
         let missing = {
             let entries = self.entries.lock().await;
-            handle.read_rights(|rights| entries.missing_right(&write, rights))
+            entries.missing_right(&write, &handle.rules().get().lists.rights)
         };
         if let Some(name) = missing {
             let right = format!("service:{name}");
@@ -142,6 +154,7 @@ impl Handle {
         let serve = async move {
             let (registry, turns) = (registry?, Arc::new(Semaphore::new(WAITING)));
             while let Ok((write, answer)) = requests.recv().await {
+                registry.start_keeping(&handle);
                 let (own, registry, turn) = (
                     handle.clone(),
                     Rc::clone(&registry),
