@@ -13,7 +13,7 @@ use crate::shapes::{
     Apps, Coordinator, Ended, Evidence, Failover, Failure, History, Keys, Ledger, LeftLedgers,
     Lock, LockReport, LockReports, LockWaiters, Locks, Member, MemberReport, MemberReports,
     Members, OpenProblems, Reloaded, Removed, Rings, Rtt, Service, Services, ShardGroups,
-    ShardTable, Status, StatusReport, WrittenLedger,
+    ShardTable, Status, StatusReport, TagChanges, WrittenLedger,
 };
 
 /// Each row defines a method of [`Client`] and one of [`AsyncClient`]. It has the documentation, an
@@ -137,6 +137,13 @@ methods! {
     /// Removes a tag from the local member. Returns the incarnation with that change.
     [r#"let incarnation = client.remove_tag("role")"#]
     fn remove_tag(key: &str) -> Option<String> { operations::remove_tag(key) }
+
+    /// Makes all of these changes of the local member's tags, or none. Returns the incarnation with
+    /// them. The agent must run release 0.8 or later.
+    [r#"let incarnation = client.change_tags(&Default::default())"#]
+    fn change_tags(changes: &TagChanges) -> Option<String> {
+        operations::change_tags(changes)
+    }
 
     /// Joins a cluster through these seeds (`host:port`). Returns immediately: check the member
     /// list to see when the join has completed.

@@ -81,7 +81,7 @@ pub use shards::{
     PastShard, SHARD_EVENT_TYPES, Shard, ShardEvent, ShardGroup, ShardGroups, ShardLine,
     ShardTable, ShardToken, ShardTokens, ShardWorker,
 };
-pub use tags::{Tag, TagList};
+pub use tags::{Tag, TagChanges, TagList};
 
 /// A value from a set that may grow, such as a state, an event type or a cause.
 pub type Word = Cow<'static, str>;

@@ -58,8 +58,8 @@ pub use command::{
 pub use events::EventLog;
 pub(crate) use features::{
     AppSnapshot, Delivery, DismissError, Drain, Resumption, RunOf, SavedServices, Selection,
-    ServiceFailure, Serving, ShardFailure, TagState, TagStore, Worker, Write, WriteError,
-    WriteRequest, address_candidates, is_local, local_or_loopback,
+    ServiceFailure, Serving, ShardFailure, TagFailure, TagState, TagStore, Worker, Write,
+    WriteError, WriteRequest, address_candidates, is_local, local_or_loopback,
 };
 pub use handle::Handle;
 pub(crate) use handle::{Listeners, Paths};

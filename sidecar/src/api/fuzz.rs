@@ -207,7 +207,9 @@ impl Member {
             self.drain();
         }
         while let Ok(job) = self.handle.due_jobs().try_recv() {
+            let before = self.handle.tags().published;
             self.handle.run_job(job, self.handle.clock().now());
+            requested.changed |= before.iter().ne(self.handle.tags().published.iter());
             self.drain();
         }
         any
@@ -216,14 +218,7 @@ impl Member {
     fn apply(&self, command: Command) -> Result<Outcome, CommandError> {
         let (handle, now) = (&self.handle, self.handle.clock().now());
         match command {
-            Command::SetTag { key, value } => {
-                handle.change(|node| node.set_tag(&key, &value, now))?;
-            }
-            Command::RemoveTag { key } => {
-                if !handle.change(|node| node.remove_tag(&key, now)) {
-                    return Err(CommandError::NoSuchTag(key));
-                }
-            }
+            Command::SetTag { .. } | Command::RemoveTag { .. } => unreachable!("no route sends it"),
             Command::Join { seeds } => handle.change(|node| node.join(&seeds, now))?,
             Command::App(command) => return command.apply(handle, now),
             Command::Recover { survivors } => {

@@ -370,6 +370,20 @@ paths:
         200:
           description: The tags.
           json: TagList
+    post:
+      operationId: change_tags
+      summary: Set and remove several tags of this member together.
+      description: All changes are made, or none. The other members receive them as one update.
+      requestBody:
+        description: *form_is_json
+        required: true
+        json: TagChanges
+      responses:
+        204:
+          description: The changes were stored and published.
+          headers:
+            Muster-Incarnation: *incarnation
+      errors: [NoSuchTag, TagsFull, UnsupportedMediaType, NotStored]
 
   /v1/tags/{key}:
     path:
@@ -390,10 +404,10 @@ paths:
         text: { type: string, maxLength: 1024, pattern: '^[^\u0000-\u001f\u007f-\u009f]*$' }
       responses:
         204:
-          description: The value was published.
+          description: The value was stored and published.
           headers:
             Muster-Incarnation: *incarnation
-      errors: [TagsFull, UnsupportedMediaType]
+      errors: [TagsFull, UnsupportedMediaType, NotStored]
     delete:
       operationId: remove_tag
       summary: Remove a tag from this member.
@@ -403,7 +417,7 @@ paths:
           description: The tag was removed.
           headers:
             Muster-Incarnation: *incarnation
-      errors: [NoSuchTag]
+      errors: [NoSuchTag, NotStored]
 
   /v1/apps:
     get:
@@ -1769,6 +1783,8 @@ errors:
       The answer could be falsely empty or incomplete, because the agent has just started, or its cluster has just
       formed or regained its quorum (`not-synchronized`). Keep using the last answer. `too-many-waiting` and the errors
       common to all routes are also possible.
+    NotStored: >-
+      The change could not be written to disk (`not-stored`). The errors common to all routes are also possible.
     DrainNotStored: >-
       The state could not be written to disk, and nothing was changed (`drain-not-stored`). The errors common to all
       routes are also possible.

@@ -10,7 +10,7 @@ use muster_swim::{
 };
 
 use crate::access::{Class, Peer};
-use crate::agent::{CommandError, ReloadError, ServiceFailure, ShardFailure};
+use crate::agent::{CommandError, ReloadError, ServiceFailure, ShardFailure, TagFailure};
 use crate::shapes;
 
 /// The media type of a problem document.
@@ -155,6 +155,8 @@ pub(super) enum Kind {
     NotAService,
     /// The drain state could not be stored.
     DrainNotStored,
+    /// A change of the tags or of a registration could not be written to disk.
+    NotStored,
     /// A reload found an error in the settings file or the key file.
     SettingsRefused,
     /// The cluster version was not lowered.
@@ -319,6 +321,7 @@ impl Kind {
             | Kind::NotReady
             | Kind::NotSynchronized
             | Kind::DrainNotStored
+            | Kind::NotStored
             | Kind::Stuck
             | Kind::NoRandomness
             | Kind::KeysNotKept
@@ -409,6 +412,7 @@ impl Kind {
             Kind::NotSynchronized => ("not-synchronized", "The endpoints are not known yet"),
             Kind::NotAService => ("not-a-service", "The app is not a service"),
             Kind::DrainNotStored => ("drain-not-stored", "The drain state could not be saved"),
+            Kind::NotStored => ("not-stored", "The change could not be saved"),
             Kind::DowngradeRefused => ("downgrade-refused", "The downgrade was refused"),
             Kind::DowngradeUnconfirmed => ("downgrade-unconfirmed", "A member did not confirm"),
             Kind::SettingsRefused => ("settings-refused", "The settings are invalid"),
@@ -454,6 +458,15 @@ impl From<ReloadError> for Problem {
                 Problem::new(Kind::SettingsRefused, detail)
             }
             ReloadError::Unavailable(error) => error.into(),
+        }
+    }
+}
+
+impl From<TagFailure> for Problem {
+    fn from(failure: TagFailure) -> Problem {
+        match failure {
+            TagFailure::Command(error) => error.into(),
+            TagFailure::Storage(..) => Problem::new(Kind::NotStored, failure.to_string()),
         }
     }
 }

@@ -1,8 +1,9 @@
 //! Tags that were changed through the API, across restarts of the agent.
 
 use std::fs;
+use std::os::unix::fs::MetadataExt;
 
-use muster_tests::{Agent, TestDir, stdout};
+use muster_tests::{Agent, TestDir, stdout, wait_for};
 use serde_json::Value;
 
 fn configure(dir: &TestDir, tags: &str) -> String {
@@ -116,17 +117,81 @@ fn a_file_of_another_boot_or_member_or_a_corrupt_one_is_discarded() {
 }
 
 #[test]
-fn a_change_is_published_while_writes_fail_and_stored_afterwards() {
+fn a_change_that_cannot_be_stored_fails_and_changes_nothing() {
     let dir = TestDir::new();
-    let (mut agent, obstacle) = (start(&dir, ""), dir.join("data/tags.new"));
+    let (mut agent, obstacle) = (start(&dir, "role = 'a'"), dir.join("data/tags.new"));
     fs::create_dir(&obstacle).expect("the folder is writable");
-    run(&agent, "tag set disk=bad");
-    assert_eq!(listed(&agent), ["disk bad api"]);
-    logged(&agent, "tags-not-stored");
+    for command in [["tag", "set", "role=b"], ["tag", "remove", "role"]] {
+        let refusal = agent.refusal(&command);
+        assert!(refusal.contains("cannot store the tags"), "{refusal}");
+        assert_eq!(listed(&agent), ["role a settings"]);
+    }
     fs::remove_dir(&obstacle).expect("it is empty");
-    logged(&agent, "tags-stored");
+    run(&agent, "tag set role=b");
     crash_and_start(&mut agent);
-    assert_eq!(listed(&agent), ["disk bad api"]);
+    assert_eq!(listed(&agent), ["role b api"]);
+}
+
+/// Makes the creation of `tags.new` wait while the file `$HANG` exists.
+const HANGING_DISK: &str = r#"
+#define _GNU_SOURCE
+#include <fcntl.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+int unlink(const char *path) {
+    while (strstr(path, "/tags.new") && !access(getenv("HANG"), F_OK)) usleep(1000);
+    return unlinkat(AT_FDCWD, path, 0);
+}
+"#;
+
+#[test]
+fn a_write_that_finishes_after_its_request_has_failed_is_undone() {
+    let dir = TestDir::new();
+    let library = dir.path().join("disk.so");
+    muster_tests::compile(HANGING_DISK, &["-shared", "-fPIC"], &library);
+    let mut agent = Agent::start_custom(&dir, "n1", |command| {
+        command.args(["--bind=127.0.0.1:0", "--data-dir", &dir.join("data")]);
+        command
+            .env("LD_PRELOAD", &library)
+            .env("HANG", dir.join("hang"))
+    });
+    run(&agent, "tag set role=a");
+    // An open file keeps its inode number from being reused.
+    let first = fs::File::open(dir.join("data/tags")).expect("it was stored");
+    let hang = dir.script("hang", "");
+    let refusal = agent.refusal(&["tag", "set", "role=late"]);
+    assert!(refusal.contains("not responding"), "{refusal}");
+    fs::remove_file(hang).expect("it is ours");
+    let inode = |file: &fs::File| file.metadata().expect("it is open").ino();
+    wait_for("the rewritten file", String::new, || {
+        let file = fs::File::open(dir.join("data/tags")).ok()?;
+        let text = std::io::read_to_string(&file).ok()?;
+        (inode(&file) != inode(&first) && !text.contains("late")).then_some(())
+    });
+    assert_eq!(listed(&agent), ["role a api"]);
+    crash_and_start(&mut agent);
+    assert_eq!(listed(&agent), ["role a api"]);
+}
+
+#[test]
+fn several_tags_change_together_or_not_at_all() {
+    let long = "v".repeat(600);
+    let agent = start(&TestDir::new(), &format!("role = 'a', z = '{long}'"));
+    let before = listed(&agent);
+    agent.refusal(&["tag", "set", "role=b", &format!("note={long}"), "shard=2"]);
+    agent.refusal(&["tag", "remove", "role", "unknown"]);
+    assert_eq!(listed(&agent), before);
+
+    let incarnation = || agent.client().member("n1").expect("a member").incarnation;
+    let first = incarnation();
+    run(&agent, &format!("tag set a={long} role=b z=1"));
+    assert_eq!(
+        listed(&agent),
+        [&format!("a {long} api"), "role b api", "z 1 api"]
+    );
+    assert_eq!(incarnation(), first + 1);
 }
 
 #[test]

@@ -147,8 +147,9 @@ fn every_route_needs_exactly_its_right() {
             // Access is checked first, so a request that is admitted is then found invalid.
             let request = format!("{method} {target}?no-such-parameter=1");
             let needed = kind_of(method, path);
-            let is_open =
-                method == "GET" && !path.contains("/keys") || path.contains("/inbox/{id}");
+            let is_open = method == "GET" && !path.contains("/keys")
+                || path.contains("/inbox/{id}")
+                || *path == "/v1/tags";
             for user in [DB, WEB, ROOT] {
                 let (status, text) = ask(user, &agent, &request, "");
                 let refusal = match needed {
@@ -181,6 +182,25 @@ fn an_attachment_needs_the_rights_to_its_name_and_to_its_service() {
         ask(WEB, &agent, "POST /v1/apps/web-1", r#"{"service":"web"}"#).0,
         200
     );
+}
+
+#[test]
+fn a_change_of_several_tags_needs_the_right_to_each() {
+    let dir = TestDir::new();
+    let agent = start(&dir, &[&format!("{WEB} tag:web-*")], &["--tag=role=db"]);
+    for (body, expected) in [
+        (r#"{"set":{"web-1":"a","zone":"b"}}"#, 403),
+        (r#"{"set":{"web-1":"a"},"remove":["role"]}"#, 403),
+        (r#"{"set":{"web-2":"a","web-3":"b"}}"#, 204),
+    ] {
+        assert_eq!(
+            ask(WEB, &agent, "POST /v1/tags", body).0,
+            expected,
+            "{body}"
+        );
+    }
+    let tags = agent.client().member("n1").expect("it is a member").tags;
+    assert_eq!(Vec::from_iter(tags.keys()), ["role", "web-2", "web-3"]);
 }
 
 #[test]
@@ -261,7 +281,7 @@ fn a_reload_ends_the_open_requests_of_a_user_that_has_lost_its_access() {
     let agent = start(&dir, &[], &[]);
     let open = |user: u32, request: &str| {
         let mut exchange = Exchange::send(user, &agent, request, "");
-        assert_eq!(exchange.response().0, 200, "{request}");
+        assert!(exchange.line().contains(" 200 "), "{request}");
         exchange
     };
     let view = agent.status()["view"].as_u64().expect("a view");

@@ -34,7 +34,7 @@ use crate::http::uri::{percent_encoded, query, target};
 use crate::shapes::{
     Apps, Attach, Coordinator, Downgrade, Ended, Evidence, Health, History, Join, Ledger,
     LeftLedgers, Member, MemberReport, MemberReports, Members, OpenProblems, Recover, Reloaded,
-    Removed, Rings, Rtt, Status, StatusReport, TagList, WrittenLedger,
+    Removed, Rings, Rtt, Status, StatusReport, TagChanges, TagList, WrittenLedger,
 };
 use crate::transport::pending::Response;
 
@@ -369,6 +369,16 @@ pub fn set_tag<'a>(key: &str, value: &'a str) -> Operation<'a, Option<String>> {
 /// ```
 pub fn remove_tag(key: &str) -> Operation<'static, Option<String>> {
     Operation::new("DELETE", path("/v1/tags/", key), incarnation)
+}
+
+/// `POST /v1/tags`. Returns the incarnation with these changes.
+///
+/// ```
+/// # use muster_client::operations;
+/// assert_eq!(operations::change_tags(&Default::default()).request().target(), "/v1/tags");
+/// ```
+pub fn change_tags(changes: &TagChanges) -> Operation<'static, Option<String>> {
+    Operation::new("POST", "/v1/tags".to_owned(), incarnation).with(changes)
 }
 
 /// `POST /v1/join`.

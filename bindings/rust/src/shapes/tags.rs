@@ -1,5 +1,7 @@
 //! The tags of the local member.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 /// The response of `GET /v1/tags`.
@@ -37,4 +39,27 @@ pub struct Tag {
     pub value: String,
     /// `settings` if the settings have this value, and otherwise `api`. More values may be added.
     pub source: String,
+}
+
+/// Changes of this member's tags, which are made together.
+///
+/// The body of `POST /v1/tags`.
+///
+/// ```
+/// let mut changes = muster_client::shapes::TagChanges::default();
+/// changes.set.insert("role".to_owned(), "db".to_owned());
+/// assert_eq!(serde_json::to_string(&changes)?, r#"{"set":{"role":"db"}}"#);
+/// # Ok::<(), serde_json::Error>(())
+/// ```
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct TagChanges {
+    /// The tags to set, after the removals.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub set: BTreeMap<String, String>,
+    /// The keys of the tags to remove. Each must exist.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub remove: Vec<String>,
 }

@@ -31,6 +31,7 @@ pub(crate) fn all() -> BTreeMap<String, Value> {
             shapes::Ended,
             shapes::Health,
             shapes::Join,
+            shapes::TagChanges,
             shapes::Recover,
             shapes::ShardTokens,
             shapes::Failure,

@@ -52,19 +52,8 @@ impl EventLoop {
                     Request { command, answer }.offer_to_features(&self.handle, now);
                     return;
                 }
-                Command::SetTag { key, value } => self
-                    .handle
-                    .change(|node| node.set_tag(&key, &value, now))
-                    .map(|()| self.handle.store_tags())
-                    .map_err(CommandError::Tag),
-                Command::RemoveTag { key } => {
-                    let removed = self.handle.change(|node| node.remove_tag(&key, now));
-                    if removed {
-                        self.handle.store_tags();
-                        Ok(())
-                    } else {
-                        Err(CommandError::NoSuchTag(key))
-                    }
+                Command::SetTag { .. } | Command::RemoveTag { .. } => {
+                    unreachable!("tags change through `Handle::change_tags`, which stores them")
                 }
                 Command::Join { seeds } => self
                     .handle

@@ -35,7 +35,7 @@ pub(crate) use services::{
     address_candidates, is_local, local_or_loopback,
 };
 pub(crate) use shards::{ShardFailure, Worker};
-pub(crate) use tags::{TagState, TagStore};
+pub(crate) use tags::{TagFailure, TagState, TagStore};
 
 /// How a request for a lock or for shards relates to a restart of the agent.
 pub(crate) enum Resumption<S> {

@@ -252,11 +252,12 @@ impl Handler {
             Endpoint::Rtt => self.rtt(&query).await,
             Endpoint::Coordinator => self.coordinator(&query).await,
             Endpoint::Events => self.events(&query, &head.headers).await,
+            Endpoint::Tags if posts => self.change_tags(caller, &head.headers, body).await,
             Endpoint::Tags => self.tags(),
-            Endpoint::Tag if deletes => self.change_tag(Command::RemoveTag { key: argument }).await,
+            Endpoint::Tag if deletes => self.remove_tag(argument).await,
             Endpoint::Tag => {
-                let (key, value) = (argument, self.tag_value(&head.headers, body).await?);
-                self.change_tag(Command::SetTag { key, value }).await
+                let value = self.tag_value(&head.headers, body).await?;
+                self.set_tag(argument, value).await
             }
             Endpoint::Apps => self.apps(&query),
             Endpoint::App if deletes => self.end_app(caller, argument, &head.headers, body).await,

@@ -14,7 +14,8 @@ impl Handler {
     /// Finds a request's route. A tag needs an administrator, unless rights say who may set it.
     pub(super) fn route(&self, path: &str, method: &Method) -> Result<Route> {
         let mut route = table::find(path, method)?;
-        if route.endpoint == Endpoint::Tag && self.rules().lists.rights.is_set() {
+        let is_of_tags = matches!(route.endpoint, Endpoint::Tag | Endpoint::Tags);
+        if is_of_tags && route.class == Class::Admin && self.rules().lists.rights.is_set() {
             route.class = Class::App;
         }
         Ok(route)

@@ -101,6 +101,8 @@ impl Endpoint {
             Endpoint::Call => Some((RightKind::Call, 1)),
             Endpoint::Inbox => Some((RightKind::Answer, 0)),
             Endpoint::Tag => Some((RightKind::Tag, 0)),
+            // The keys are in the body.
+            Endpoint::Tags => None,
             // The list leaves out the ledgers without a right.
             Endpoint::Ledgers => None,
             // These are open only to the user whose inbox has received the call.
@@ -117,7 +119,6 @@ impl Endpoint {
             | Endpoint::Dismiss
             | Endpoint::Coordinator
             | Endpoint::Events
-            | Endpoint::Tags
             | Endpoint::Apps
             | Endpoint::AppQuorum
             | Endpoint::Drain
@@ -165,7 +166,7 @@ pub(crate) const ROUTES: [(&str, Endpoint, Methods); 61] = [
     ("/v1/problems/{id}", Endpoint::Dismiss, &[("DELETE", Admin)]),
     ("/v1/coordinator", Endpoint::Coordinator, &[("GET", Read)]),
     ("/v1/events", Endpoint::Events, &[("GET", Read)]),
-    ("/v1/tags", Endpoint::Tags, &[("GET", Read)]),
+    ("/v1/tags", Endpoint::Tags, &[("GET", Read), ("POST", Admin)]),
     ("/v1/tags/{key}", Endpoint::Tag, &[("PUT", Admin), ("DELETE", Admin)]),
     ("/v1/apps", Endpoint::Apps, &[("GET", Read)]),
     ("/v1/apps/{app}", Endpoint::App, &[("POST", App), ("DELETE", App)]),

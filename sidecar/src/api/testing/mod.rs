@@ -362,14 +362,6 @@ impl World {
 
     fn apply(&self, command: Command) -> Result<Outcome, CommandError> {
         match command {
-            Command::SetTag { key, value } => {
-                self.call(0, |node, now| node.set_tag(&key, &value, now))?;
-            }
-            Command::RemoveTag { key } => {
-                if !self.call(0, |node, now| node.remove_tag(&key, now)) {
-                    return Err(CommandError::NoSuchTag(key));
-                }
-            }
             Command::Join { seeds } => self.call(0, |node, now| node.join(&seeds, now))?,
             Command::Leave => {
                 self.call(0, |node, now| node.leave(now));
@@ -387,6 +379,8 @@ impl World {
             // There are no other voters to query.
             Command::Protocols => {}
             Command::ConfirmView
+            | Command::SetTag { .. }
+            | Command::RemoveTag { .. }
             | Command::Remove { .. }
             | Command::Recover { .. }
             | Command::App(_)

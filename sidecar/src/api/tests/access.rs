@@ -24,9 +24,10 @@ const OTHER_APP: u32 = 40_003;
 const ADMIN: u32 = 40_004;
 
 /// What administers the agent or the cluster, or takes something from another program.
-const ADMINISTRATION: [&str; 21] = [
+const ADMINISTRATION: [&str; 22] = [
     "DELETE /v1/problems/{id}",
     "DELETE /v1/members/{name}",
+    "POST /v1/tags",
     "PUT /v1/tags/{key}",
     "DELETE /v1/tags/{key}",
     "PUT /v1/drain",

@@ -274,6 +274,8 @@ fn every_operation_answers_as_described() {
         assert_eq!(stream.next().await.expect("a reset").event, "reset");
         ask(path, "PUT", "/v1/tags/a", "", b"1").await;
         get(path, "/v1/tags").await;
+        let json = "content-type: application/json\r\n";
+        ask(path, "POST", "/v1/tags", json, br#"{"set":{"a":"2"}}"#).await;
         assert_eq!(
             stream.next().await.expect("an event").event,
             "member-updated"

@@ -1,6 +1,7 @@
 //! `muster tag`: lists and changes the local member's tags.
 
 use clap::{Args, Subcommand};
+use muster_client::shapes::TagChanges;
 use muster_client::{AsyncClient, Error, operations};
 
 use crate::cli::output::table::{Cell, Style, Table, Tone};
@@ -11,7 +12,7 @@ use crate::settings::literal::pair;
 const EXAMPLES: &str = "\
 Tags are key-value pairs that all members see in `muster members`. A member can have up to 64 tags,
 with a total size of 1 KiB. Changes survive a restart of the agent, but not a reboot of the host.
-Put permanent tags in the settings.
+Put permanent tags in the settings. A command changes all of its tags, or none.
 
 Examples:
   muster tag set zone=a role=db
@@ -44,21 +45,19 @@ enum TagCommand {
 }
 
 pub(crate) async fn run(client: &AsyncClient, args: &TagArgs) -> Result<(), Failure> {
+    let mut changes = TagChanges::default();
     match &args.command {
-        TagCommand::List(output) => list(client, output.output).await,
-        TagCommand::Set { tags } => {
-            for (key, value) in tags {
-                client.set_tag(key, value).await?;
-            }
-            Ok(())
-        }
-        TagCommand::Remove { keys } => {
-            for key in keys {
-                client.remove_tag(key).await?;
-            }
-            Ok(())
-        }
+        TagCommand::List(output) => return list(client, output.output).await,
+        TagCommand::Set { tags } => changes.set.extend(tags.iter().cloned()),
+        TagCommand::Remove { keys } => changes.remove.clone_from(keys),
     }
+    // An agent of release 0.7 changes only one tag at a time.
+    match (&Vec::from_iter(&changes.set)[..], &changes.remove[..]) {
+        ([(key, value)], []) => client.set_tag(key, value).await?,
+        ([], [key]) => client.remove_tag(key).await?,
+        _ => client.change_tags(&changes).await?,
+    };
+    Ok(())
 }
 
 async fn list(client: &AsyncClient, format: Format) -> Result<(), Failure> {

@@ -1,6 +1,11 @@
 //! How the tags of the settings combine with the changes that were made through the API.
 
+use std::collections::BTreeMap;
+
+use muster_client::shapes::TagChanges;
 use muster_swim::{TagError, Tags};
+
+use crate::agent::command::CommandError;
 
 /// A member's tags. Every difference between the two sets was made through the API.
 #[derive(Clone, Debug, Default)]
@@ -12,6 +17,27 @@ pub(crate) struct TagState {
 impl TagState {
     pub(super) fn has_changes(&self) -> bool {
         self.configured.iter().ne(self.published.iter())
+    }
+
+    pub(super) fn is_same(&self, other: &TagState) -> bool {
+        self.configured.iter().eq(other.configured.iter())
+            && self.published.iter().eq(other.published.iter())
+    }
+
+    /// The state after all of these changes. Only the result must be within the limits.
+    pub(super) fn with(&self, changes: &TagChanges) -> Result<TagState, CommandError> {
+        let mut tags = BTreeMap::from_iter(self.published.iter());
+        for key in &changes.remove {
+            if self.published.value(key).is_none() {
+                return Err(CommandError::NoSuchTag(key.clone()));
+            }
+            tags.remove(key.as_str());
+        }
+        tags.extend(changes.set.iter().map(|(key, value)| (&**key, &**value)));
+        Ok(TagState {
+            configured: self.configured.clone(),
+            published: Tags::new(tags)?,
+        })
     }
 
     /// The tags to publish with new settings, and the changes that no longer fit. A key that has
