@@ -483,7 +483,7 @@ paths:
       responses:
         204:
           description: The app's end was published to the cluster.
-      errors: [NoSuchApp, UnsupportedMediaType]
+      errors: [NoSuchApp, UnsupportedMediaType, NotStored]
 
   /v1/apps/{app}/health:
     path: { app: *app_name }
@@ -546,14 +546,14 @@ paths:
       responses:
         204:
           description: The endpoint is drained.
-      errors: [NoSuchApp, NotAService]
+      errors: [NoSuchApp, NotAService, DrainNotStored]
     delete:
       operationId: undrain_app
       summary: List an app's endpoint again.
       responses:
         204:
           description: The endpoint is no longer drained.
-      errors: [NoSuchApp, NotAService]
+      errors: [NoSuchApp, NotAService, DrainNotStored]
 
   /v1/drain:
     put:

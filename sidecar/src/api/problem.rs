@@ -485,6 +485,7 @@ impl From<ServiceFailure> for Problem {
             ServiceFailure::Storage(..) | ServiceFailure::MaintenanceNotStored(_) => {
                 Kind::DrainNotStored
             }
+            ServiceFailure::EndNotStored(..) => Kind::NotStored,
         };
         Problem::new(kind, text)
     }

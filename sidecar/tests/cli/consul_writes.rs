@@ -369,3 +369,27 @@ fn a_directory_of_consul_keeps_its_texts_and_its_ignored_settings_are_explained(
     );
     assert!(!logged.contains("translate_wan_addrs ("), "{logged}");
 }
+
+#[test]
+fn the_end_of_a_registered_service_is_stored_before_the_socket_confirms_it() {
+    let dir = TestDir::new();
+    let agent = start(&dir, "127.0.0.1");
+    let stored = || fs::read_to_string(dir.join("data/registrations")).unwrap();
+    let end = |app: &str| {
+        let request = muster_client::Request::new("DELETE", format!("/v1/apps/{app}"));
+        agent.client().request(&request).map(drop)
+    };
+    put(&agent, REGISTER, r#"{"Name": "first"}"#);
+    put(&agent, REGISTER, r#"{"Name": "second"}"#);
+    end("first").unwrap();
+    assert!(!stored().contains("first"));
+
+    let obstacle = dir.join("data/registrations.new");
+    fs::create_dir(&obstacle).unwrap();
+    let error = end("second").unwrap_err().to_string();
+    assert!(error.contains("a restart would bring it back"), "{error}");
+    fs::remove_dir(obstacle).unwrap();
+    muster_tests::wait_for("the retry", stored, || {
+        (!stored().contains("second")).then_some(())
+    });
+}

@@ -473,3 +473,34 @@ fn an_agent_that_has_not_joined_gives_no_empty_list_and_idle_clients_block_nobod
         "it closes the connection"
     );
 }
+
+#[test]
+fn a_service_of_a_file_stays_drained_until_it_is_undrained_or_removed() {
+    let dir = TestDir::new();
+    let both = "service = [{ name = 'a', port = 0 }, { name = 'b', port = 0 }]";
+    let config = dir.script("muster.toml", both);
+    let flags = ["--config", &config, "--data-dir", &dir.join("data")];
+    let mut agent = Agent::start_with(&dir, "n1", &flags);
+    agent.wait_for_endpoints("a passing, b passing");
+    let obstacle = dir.join("data/draining-apps.new");
+    std::fs::create_dir(&obstacle).expect("the folder is writable");
+    assert!(
+        agent
+            .refusal(&["drain", "--app=a"])
+            .contains("cannot store")
+    );
+    agent.wait_for_endpoints("a passing, b passing");
+    std::fs::remove_dir(&obstacle).expect("it is empty");
+
+    stdout(&mut agent.ask(&["drain", "--app=a"]));
+    stdout(&mut agent.ask(&["drain", "--app=b"]));
+    stdout(&mut agent.ask(&["drain", "--app=b", "--off"]));
+    agent.running.kill();
+    agent.start_again();
+    agent.wait_for_endpoints("a draining, b passing");
+    for text in ["", both] {
+        dir.script("muster.toml", text);
+        stdout(&mut agent.ask(&["reload"]));
+    }
+    agent.wait_for_endpoints("a passing, b passing");
+}

@@ -149,12 +149,7 @@ impl Handler {
         let ending = shapes::ending(&ended).map_err(Problem::invalid)?;
         let attachment = ended.attachment.map(Attachment);
         self.confirm_own_attachment(caller, &app)?;
-        self.command(Command::App(AppCommand::End {
-            app,
-            attachment,
-            ending,
-        }))
-        .await?;
+        self.handle.end_app(app, attachment, ending).await?;
         Ok(empty(StatusCode::NO_CONTENT))
     }
 

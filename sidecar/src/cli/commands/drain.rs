@@ -18,7 +18,7 @@ Examples:
   muster drain                 before maintenance
   muster drain --locks         also move its locks to the members that wait for them
   muster drain --off           afterwards
-  muster drain --app web       only one endpoint, until --off or until it is registered again";
+  muster drain --app web       only one endpoint, until --off or until a new process attaches it";
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]

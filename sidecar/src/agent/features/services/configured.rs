@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
+use std::rc::Rc;
 use std::time::Duration;
 
 use muster_swim::{AppError, Node, ServiceError, limits};
@@ -9,6 +10,7 @@ use smol::Timer;
 use smol::channel::{Receiver, Sender, bounded};
 use smol::future::{or, pending};
 
+use super::drain::AppsFile;
 use super::{ServiceFailure, Serving, Start};
 use crate::agent::handle::Handle;
 use crate::service::ServiceSpec;
@@ -28,9 +30,9 @@ pub(super) struct Configured {
 }
 
 impl Configured {
-    pub(super) fn start(handle: &Handle) -> Configured {
+    pub(super) fn start(handle: &Handle, drained: Rc<AppsFile>) -> Configured {
         let (sender, receiver) = bounded(1);
-        if let Some(task) = handle.spawn(run(handle.clone(), receiver)) {
+        if let Some(task) = handle.spawn(run(handle.clone(), receiver, drained)) {
             task.detach();
         }
         Configured {
@@ -76,7 +78,7 @@ impl Configured {
     }
 }
 
-async fn run(handle: Handle, lists: Receiver<List>) {
+async fn run(handle: Handle, lists: Receiver<List>, drained: Rc<AppsFile>) {
     let (mut wanted, mut registered) = (Vec::new(), BTreeMap::new());
     let mut errors: BTreeMap<String, String> = BTreeMap::new();
     loop {
@@ -95,7 +97,7 @@ async fn run(handle: Handle, lists: Receiver<List>) {
         remove_others(&handle, &wanted, &mut registered).await;
         let earlier = std::mem::take(&mut errors);
         for spec in &wanted {
-            if let Err(error) = register(&handle, spec, &mut registered)
+            if let Err(error) = register(&handle, spec, &mut registered, &drained)
                 .await
                 .map_err(|error| error.to_string())
             {
@@ -104,6 +106,13 @@ async fn run(handle: Handle, lists: Receiver<List>) {
                 }
                 errors.insert(spec.app.clone(), error);
             }
+        }
+        // A service that is added later under the same name starts without a drain.
+        let is_wanted = |app: &String| wanted.iter().any(|spec| spec.app == *app);
+        if !drained.apps().iter().all(is_wanted)
+            && let Err(error) = drained.store(|apps| apps.retain(is_wanted)).await
+        {
+            tracing::warn!(%error, "services-not-stored");
         }
     }
 }
@@ -125,6 +134,7 @@ async fn register(
     handle: &Handle,
     spec: &ServiceSpec,
     registered: &mut Registered,
+    drained: &AppsFile,
 ) -> Result<(), ServiceFailure> {
     match registered.get_mut(&spec.app) {
         Some((known, _)) if known == spec => {}
@@ -133,8 +143,9 @@ async fn register(
             known.clone_from(spec);
         }
         None => {
+            let is_draining = drained.apps().contains(&spec.app);
             let serving = handle
-                .start_service(spec, Start::Stored { is_draining: false })
+                .start_service(spec, Start::Stored { is_draining })
                 .await?;
             registered.insert(spec.app.clone(), (spec.clone(), serving));
         }

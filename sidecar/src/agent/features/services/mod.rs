@@ -20,7 +20,7 @@ mod runs;
 
 pub(in crate::agent) use runs::Runs;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -29,7 +29,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use muster_swim::{
-    AppError, CatalogState, Ending, Node, Registration, ServiceError, ServiceUpdate, Time,
+    App, AppError, Attachment, CatalogState, Ending, Node, Registration, ServiceError,
+    ServiceUpdate, Time,
 };
 use smol::Task;
 use smol::channel::Sender;
@@ -45,7 +46,7 @@ use self::registry::Registry;
 pub(crate) use self::registry::{Write, WriteError, WriteRequest};
 use self::reporter::Report;
 use super::apps::{AppSnapshot, attached, fit_note};
-use crate::agent::command::{Attached, CommandError};
+use crate::agent::command::{AppCommand, Attached, Command, CommandError};
 use crate::agent::handle::{Feature, Handle};
 use crate::agent::state_file::Location;
 use crate::service::ServiceSpec;
@@ -56,6 +57,7 @@ use crate::settings::Settings;
 pub(crate) struct SavedServices {
     drain: Drain,
     drain_file: drain::File,
+    drained_apps: drain::AppsFile,
     registry: registry::Saved,
     recent: recent::Saved,
 }
@@ -66,6 +68,7 @@ impl SavedServices {
         Ok(SavedServices {
             drain,
             drain_file,
+            drained_apps: drain::AppsFile::open(location)?,
             registry: registry::Saved::read(location)?,
             recent: recent::Saved::read(location),
         })
@@ -93,6 +96,8 @@ pub(crate) enum ServiceFailure {
     /// The text of [`WriteError::Storage`].
     #[error("{0}")]
     MaintenanceNotStored(String),
+    #[error("the service has ended, but a restart would bring it back: cannot write {}: {}; the agent keeps trying", .0.display(), .1)]
+    EndNotStored(PathBuf, io::Error),
 }
 
 /// A registered service, which is checked until this is dropped.
@@ -145,6 +150,7 @@ struct Services {
     /// Whether the endpoints end with the agent, as those of an embedding program do.
     is_embedded: bool,
     drain_file: Option<Arc<drain::File>>,
+    drained_apps: Option<Rc<drain::AppsFile>>,
     configured: Option<Configured>,
     registry: Option<Rc<Registry>>,
     recent: Recent,
@@ -193,14 +199,15 @@ impl Handle {
         saved: SavedServices,
         is_embedded: bool,
     ) {
-        let drain = saved.drain;
+        let (drain, drained_apps) = (saved.drain, Rc::new(saved.drained_apps));
         self.change_soon(move |node, now| drain.apply(node, now));
         self.change(|node| node.track_member_changes(settings.consul_http.is_some()));
         *self.feature() = Services {
             members: Members::new(settings),
             is_embedded,
             drain_file: Some(Arc::new(saved.drain_file)),
-            configured: Some(Configured::start(self)),
+            configured: Some(Configured::start(self, Rc::clone(&drained_apps))),
+            drained_apps: Some(drained_apps),
             registry: Some(Registry::start(self, saved.registry)),
             recent: Recent::start(self, saved.recent),
             ..Services::default()
@@ -376,7 +383,50 @@ impl Handle {
                 .set_maintenance(self, Some(app.clone()), is_draining)
                 .await?;
         }
-        self.change_service(move |node, now| node.drain_app(&app, is_draining, now))
+        let file = self.feature::<Services>().drained_apps.clone();
+        let is_up = self.read(|node| node.apps().get(&app).is_some_and(App::is_up));
+        let file = file.filter(|_| is_up && self.is_configured(&app));
+        let handle = self.clone();
+        self.finish_anyway(async move {
+            let change = |apps: &mut BTreeSet<String>| match is_draining {
+                true => _ = apps.insert(app.clone()),
+                false => _ = apps.remove(&app),
+            };
+            let _turn = match &file {
+                Some(file) => Some(file.store(change).await?),
+                None => None,
+            };
+            handle
+                .change_service(move |node, now| node.drain_app(&app, is_draining, now))
+                .await
+        })
+        .await
+    }
+
+    /// Ends an app. If Consul's API has registered it, this also waits until that is stored.
+    pub(crate) async fn end_app(
+        &self,
+        app: String,
+        attachment: Option<Attachment>,
+        ending: Ending,
+    ) -> Result<(), ServiceFailure> {
+        let registry = self.feature::<Services>().registry.clone();
+        let end = self.command(Command::App(AppCommand::End {
+            app: app.clone(),
+            attachment,
+            ending,
+        }));
+        let owner = async {
+            let registry = registry?;
+            registry.has(&app).await.then_some(registry)
+        };
+        // The command must not wait for the registry: the caller has just checked whose app it is.
+        let (owner, ended) = smol::future::zip(owner, end).await;
+        ended?;
+        let (Some(registry), handle) = (owner, self.clone()) else {
+            return Ok(());
+        };
+        self.finish_anyway(async move { registry.forget_ended(&handle, &app).await })
             .await
     }
 
@@ -385,8 +435,7 @@ impl Handle {
         let file = self.feature::<Services>().drain_file.clone();
         let registry = self.feature::<Services>().registry.clone();
         let handle = self.clone();
-        // A task of its own finishes even if the client disconnects.
-        let task = self.spawn(async move {
+        self.finish_anyway(async move {
             // A member in maintenance is shown as draining, so the same command ends both.
             if let Some(registry) = registry.filter(|_| drain == Drain::Off) {
                 registry.set_maintenance(&handle, None, false).await?;
@@ -401,12 +450,28 @@ impl Handle {
                     Ok(())
                 })
                 .await
-        });
-        let mut task = Detached(task);
+        })
+        .await
+    }
+
+    /// Runs a change in a task of its own, which finishes even if the client disconnects.
+    async fn finish_anyway(
+        &self,
+        change: impl Future<Output = Result<(), ServiceFailure>> + 'static,
+    ) -> Result<(), ServiceFailure> {
+        let mut task = Detached(self.spawn(change));
         match &mut task.0 {
             Some(task) => task.await,
             None => Err(ServiceError::from(AppError::Leaving).into()),
         }
+    }
+
+    /// Whether a configuration file defines this app.
+    fn is_configured(&self, app: &str) -> bool {
+        let configured = &self.feature::<Services>().configured;
+        configured
+            .as_ref()
+            .is_some_and(|configured| configured.apps.contains(app))
     }
 
     async fn change_service(

@@ -5,12 +5,14 @@ use std::time::Instant;
 
 use muster_swim::{AppHealth, Node};
 
-use super::super::{Services, Serving, Start};
+use super::super::{Serving, Start};
 use super::file::Contents;
 use super::write::{Write, WriteError};
 use crate::access::{Requester, RightKind, Rights};
 use crate::agent::handle::Handle;
 use crate::service::{Check, ServiceSpec};
+
+const ENDED: &str = "it was ended through the socket";
 
 pub(super) struct Entries {
     by_app: BTreeMap<String, Entry>,
@@ -108,14 +110,14 @@ impl Entries {
     pub(super) async fn review(&mut self, handle: &Handle) -> bool {
         let mut over = Vec::new();
         for (app, entry) in &mut self.by_app {
-            if entry.serving.is_none() && is_configured(handle, app) {
+            if entry.serving.is_none() && handle.is_configured(app) {
                 over.push((app.clone(), "a service file defines it"));
             } else if entry.serving.is_none() {
                 entry.restore(handle).await;
             } else if handle.check_running().is_err() {
                 continue;
             } else if !entry.is_up(handle) {
-                over.push((app.clone(), "it was ended through the socket"));
+                over.push((app.clone(), ENDED));
             } else if entry.has_failed_too_long(
                 |id| handle.read(|node| fails(node, app, id)),
                 Instant::now(),
@@ -128,6 +130,19 @@ impl Entries {
             self.remove(handle, app).await;
         }
         !over.is_empty()
+    }
+
+    pub(super) fn has(&self, app: &str) -> bool {
+        self.by_app.contains_key(app)
+    }
+
+    /// Removes a service that a client of the socket has ended, unless it was registered again.
+    pub(super) fn forget_ended(&mut self, handle: &Handle, app: &str) {
+        let has_ended = |entry: &Entry| entry.serving.is_some() && !entry.is_up(handle);
+        if self.by_app.get(app).is_some_and(has_ended) {
+            tracing::info!(app, reason = ENDED, "service-deregistered");
+            self.by_app.remove(app);
+        }
     }
 
     /// A name that this write uses, and that is not granted to Consul's API. `*` stands for all.
@@ -300,19 +315,11 @@ impl Entries {
             .by_app
             .get(app)
             .is_some_and(|entry| entry.is_up(handle));
-        match !is_own && (is_up || is_configured(handle, app)) {
+        match !is_own && (is_up || handle.is_configured(app)) {
             true => Err(WriteError::NotOwned(app.to_owned())),
             false => Ok(()),
         }
     }
-}
-
-fn is_configured(handle: &Handle, app: &str) -> bool {
-    handle
-        .feature::<Services>()
-        .configured
-        .as_ref()
-        .is_some_and(|of| of.apps.contains(app))
 }
 
 fn fails(node: &Node, app: &str, check: &str) -> bool {

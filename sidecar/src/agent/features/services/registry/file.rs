@@ -75,6 +75,12 @@ impl File {
         Ok((file, contents))
     }
 
+    pub(super) fn has_failed(&self) -> bool {
+        self.stored
+            .try_lock()
+            .is_some_and(|stored| stored.is_none())
+    }
+
     /// Writes what is `current` when its turn comes, so changes that wait together share a sync.
     pub(super) async fn store(&self, current: impl Future<Output = Contents>) -> io::Result<()> {
         let mut stored = self.stored.lock().await;

@@ -78,11 +78,29 @@ impl Registry {
     async fn keep(self: Rc<Registry>, handle: Handle) {
         loop {
             let has_changed = self.entries.lock().await.review(&handle).await;
-            if has_changed && let Err(error) = self.store().await {
+            // After a failed write, a restart would undo changes that are in effect.
+            if (has_changed || self.file.has_failed())
+                && let Err(error) = self.store().await
+                && has_changed
+            {
                 tracing::warn!(%error, "services-not-stored");
             }
             Timer::after(REVIEW).await;
         }
+    }
+
+    pub(super) async fn has(&self, app: &str) -> bool {
+        self.entries.lock().await.has(app)
+    }
+
+    pub(super) async fn forget_ended(
+        &self,
+        handle: &Handle,
+        app: &str,
+    ) -> Result<(), ServiceFailure> {
+        self.entries.lock().await.forget_ended(handle, app);
+        let stored = self.write_file().await;
+        stored.map_err(|error| ServiceFailure::EndNotStored(self.file.path.clone(), error))
     }
 
     /// For a client of the socket. It does nothing for an app that is not registered here.
@@ -138,11 +156,13 @@ impl Registry {
     }
 
     async fn store(&self) -> Result<(), WriteError> {
-        let stored = self
-            .file
-            .store(async { self.entries.lock().await.contents() })
-            .await;
+        let stored = self.write_file().await;
         stored.map_err(|error| WriteError::Storage(self.file.path.clone(), error))
+    }
+
+    async fn write_file(&self) -> io::Result<()> {
+        let current = async { self.entries.lock().await.contents() };
+        self.file.store(current).await
     }
 }
 
