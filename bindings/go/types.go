@@ -1111,7 +1111,8 @@ type Status struct {
 	// Where those values differ from this member's settings, and why. The texts are for humans.
 	TimingDifferences []string `json:"timing_differences,omitempty"`
 	// The values of `outage_tolerance`, `termination_grace` and `lease` that are in effect, in
-	// milliseconds. Each is the highest among the members.
+	// milliseconds. Each is the highest among the members. Since release 0.8, it also has this
+	// member's `stall_timeout` and `suspicion`, which a higher tolerance raises.
 	TimingMs map[string]uint64 `json:"timing_ms,omitempty"`
 	// Why a shorter outage may have a lasting effect: settings that undercut the tolerance. The
 	// texts are for humans.

@@ -1852,7 +1852,8 @@ export interface Status {
   timing_differences?: Array<string>;
   /**
    * The values of `outage_tolerance`, `termination_grace` and `lease` that are in effect, in
-   * milliseconds. Each is the highest among the members.
+   * milliseconds. Each is the highest among the members. Since release 0.8, it also has this
+   * member's `stall_timeout` and `suspicion`, which a higher tolerance raises.
    */
   timing_ms?: Record<string, number>;
   /**
@@ -1891,6 +1892,14 @@ export interface Tag {
   value: string;
   /** `settings` if the settings have this value, and otherwise `api`. More values may be added. */
   source: string;
+}
+
+/** Changes of this member's tags, which are made together. */
+export interface TagChanges {
+  /** The keys of the tags to remove. Each must exist. */
+  remove?: Array<string>;
+  /** The tags to set, after the removals. */
+  set?: Record<string, string>;
 }
 
 /** The response of `GET /v1/tags`. */
