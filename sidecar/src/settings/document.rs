@@ -35,6 +35,8 @@ pub(crate) fn read_text(path: &Path) -> std::io::Result<String> {
 pub(crate) struct Document<'a> {
     path: &'a Path,
     text: &'a str,
+    /// The offset of each line, so that a file with many values is not scanned for each.
+    line_starts: Vec<usize>,
     /// The lines with syntax errors. No further errors are reported for their keys and values.
     broken: BTreeSet<usize>,
 }
@@ -42,8 +44,13 @@ pub(crate) struct Document<'a> {
 impl<'a> Document<'a> {
     /// Does not parse the text, which may have any format.
     pub(super) fn new(path: &'a Path, text: &'a str) -> Document<'a> {
-        let broken = BTreeSet::new();
-        Document { path, text, broken }
+        let ends = text.match_indices('\n').map(|(newline, _)| newline + 1);
+        Document {
+            path,
+            text,
+            line_starts: std::iter::once(0).chain(ends).collect(),
+            broken: BTreeSet::new(),
+        }
     }
 
     /// Parses `text`, which came from `path`, and appends syntax errors to `problems`.
@@ -123,8 +130,10 @@ impl<'a> Document<'a> {
     /// The line and column of a byte offset, both starting at 1.
     fn position(&self, offset: usize) -> (usize, usize) {
         let before = self.text.get(..offset).unwrap_or(self.text);
-        let line_start = before.rfind('\n').map_or(0, |newline| newline + 1);
-        let line = before.matches('\n').count() + 1;
+        let line = self
+            .line_starts
+            .partition_point(|start| *start <= before.len());
+        let line_start = self.line_starts[line - 1];
         (line, before[line_start..].chars().count() + 1)
     }
 }
