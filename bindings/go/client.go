@@ -6,8 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
-	"path/filepath"
 	"runtime"
 )
 
@@ -52,18 +50,6 @@ func DialWait(ctx context.Context, socket string) (*Client, error) {
 			return nil, fmt.Errorf("%w: %w", contextError(ctx), err)
 		}
 	}
-}
-
-func socketCandidates(socket string) []string {
-	if socket = cmp.Or(socket, os.Getenv("MUSTER_SOCKET")); socket != "" {
-		return []string{socket}
-	}
-	var candidates []string
-	if directory := os.Getenv("XDG_RUNTIME_DIR"); filepath.IsAbs(directory) {
-		candidates = append(candidates, filepath.Join(directory, "muster.sock"))
-	}
-	return append(candidates,
-		"/run/muster/muster.sock", fmt.Sprintf("/tmp/muster-%d/muster.sock", os.Geteuid()))
 }
 
 // Socket returns the path of the agent's socket.

@@ -60,6 +60,9 @@ func dial(ctx context.Context, socket string) (*conn, error) {
 	if ctx.Err() != nil {
 		return nil, contextError(ctx)
 	}
+	if err := checkSocket(socket); err != nil {
+		return nil, noAgent(socket, err)
+	}
 	raw, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: socket, Net: "unix"})
 	if err != nil {
 		return nil, noAgent(socket, err)

@@ -14,7 +14,7 @@ use crate::operations::{self, Operation};
 use crate::transport::connection::Connection;
 use crate::transport::pending::{Exchange, Pending, Response};
 use crate::transport::pool::Pool;
-use crate::transport::socket_paths::socket_candidates;
+use crate::transport::socket_paths::begin_search;
 use crate::transport::waiting::{Pollable, Readiness, finish};
 
 /// The default timeout of a request.
@@ -59,14 +59,17 @@ impl Eq for Client {}
 
 impl Client {
     /// Finds the agent at `socket`. With `None`, it uses `MUSTER_SOCKET`, or else the first of the
-    /// [default paths](socket_candidates) where an agent is listening.
+    /// [default paths](crate::socket_candidates) where an agent is listening.
     pub fn find(socket: Option<&Path>) -> Result<Client, Error> {
         let variable = env::var_os("MUSTER_SOCKET").filter(|path| !path.is_empty());
         let named = socket.map(Path::to_owned);
-        let candidates = match named.or(variable.map(PathBuf::from)) {
-            Some(socket) => vec![socket],
-            None => socket_candidates(),
-        };
+        Client::find_ignoring_variable(named.or(variable.map(PathBuf::from)))
+    }
+
+    /// Like [`find`](Client::find), but does not read `MUSTER_SOCKET`.
+    #[doc(hidden)]
+    pub fn find_ignoring_variable(socket: Option<PathBuf>) -> Result<Client, Error> {
+        let candidates = socket.map_or_else(begin_search, |socket| vec![socket]);
         let mut attempts = Vec::new();
         for socket in candidates {
             match Connection::open(&socket) {

@@ -312,7 +312,8 @@ impl Attempt {
 impl fmt::Display for Attempt {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (path, error) = (self.socket.display(), &self.error);
-        let is = |kind| error.kind() == kind;
+        // An error with a message of its own needs no explanation.
+        let is = |kind| error.kind() == kind && error.get_ref().is_none();
         let why = if self.is_no_socket() {
             "this is not a socket"
         } else if is(io::ErrorKind::NotFound) {

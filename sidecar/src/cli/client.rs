@@ -87,18 +87,10 @@ macro_rules! requests {
 impl Client {
     /// Finds the agent at `socket`, or else at the first default path where one is listening.
     pub fn find(socket: Option<&Path>) -> Result<Client, ClientError> {
-        // Unlike `AsyncClient::find`, this does not read `MUSTER_SOCKET`.
-        let candidates =
-            socket.map_or_else(muster_client::socket_candidates, |path| vec![path.into()]);
-        let mut attempts = Vec::new();
-        for socket in candidates {
-            match AsyncClient::find(Some(&socket)) {
-                Ok(client) => return Ok(Client(client)),
-                Err(Error::NoAgent(failed)) => attempts.extend(failed),
-                Err(error) => return Err(ClientError::new(&socket, error)),
-            }
+        match muster_client::Client::find_ignoring_variable(socket.map(Path::to_owned)) {
+            Ok(client) => Ok(Client(client.into())),
+            Err(error) => Err(ClientError::new(socket.unwrap_or(Path::new("")), error)),
         }
-        Err(ClientError::NoAgent(attempts))
     }
 
     /// Creates a client for this socket, without checking that an agent is listening.

@@ -1,7 +1,8 @@
 import { readSync } from "node:fs";
-import { type Socket, connect } from "node:net";
+import { Socket, connect } from "node:net";
 
 import { Denied, NoAgent, SystemFailed } from "../errors.js";
+import { mayConnect } from "./paths.js";
 
 /** The most idle connections of one client. */
 const IDLE = 64;
@@ -32,7 +33,7 @@ export class Connection {
       return true;
     };
     let error: Error | undefined;
-    this.socket = connect({ path, onread: { buffer, callback } })
+    this.socket = (mayConnect(path) ? connect({ path, onread: { buffer, callback } }) : refused())
       .on("connect", () => (this.wasConnected = true))
       .on("error", (cause) => (error = cause))
       .on("close", () => this.user?.onClose(error));
@@ -55,6 +56,12 @@ export class Connection {
     this.user = undefined;
     this.socket.destroy();
   }
+}
+
+/** A socket that fails as if no agent were listening. */
+function refused(): Socket {
+  const why = "its directory is missing, or another user can write to it";
+  return new Socket().destroy(Object.assign(new Error(why), { code: "ENOENT" }));
 }
 
 /** The idle connections of a client. They do not keep the process alive. */

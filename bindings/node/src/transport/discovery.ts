@@ -1,9 +1,9 @@
-import { isAbsolute, join } from "node:path";
 import { performance } from "node:perf_hooks";
 
 import { Denied, NoAgent, UsageError } from "../errors.js";
 import { RETRY_MS, pause } from "../waiting.js";
 import { Connection, connectError, isQueueFull } from "./connection.js";
+import { beginSearch } from "./paths.js";
 
 /** The kernel's limit. Node.js would silently connect to a truncated path. */
 const PATH_BYTES = 107;
@@ -18,10 +18,10 @@ export async function findSocket(
   if (named !== undefined && !isValid(named)) {
     throw new UsageError(`the socket is "${named}": pass a path of 1 to ${PATH_BYTES} bytes`);
   }
-  const paths = named === undefined ? defaultPaths().filter(isValid) : [named];
   const end = performance.now() + waitMs;
   for (;;) {
     signal?.throwIfAborted();
+    const paths = named === undefined ? beginSearch().filter(isValid) : [named];
     const errors = [];
     for (const path of paths) {
       const error = await attempt(path);
@@ -39,15 +39,6 @@ export async function findSocket(
 
 function isValid(path: unknown): boolean {
   return typeof path === "string" && path !== "" && Buffer.byteLength(path) <= PATH_BYTES;
-}
-
-function defaultPaths(): string[] {
-  const runtime = process.env.XDG_RUNTIME_DIR ?? "";
-  return [
-    ...(isAbsolute(runtime) ? [join(runtime, "muster.sock")] : []),
-    "/run/muster/muster.sock",
-    `/tmp/muster-${process.geteuid?.() ?? 0}/muster.sock`,
-  ];
 }
 
 function attempt(path: string): Promise<Error | undefined> {

@@ -12,6 +12,8 @@ use rustix::net::{
     SocketType, connect, recv, sendmsg, socket_with,
 };
 
+use crate::transport::socket_paths;
+
 /// The size of the read buffer.
 pub(crate) const READ_BYTES: usize = 64 * 1024;
 
@@ -39,6 +41,7 @@ pub(crate) enum Read {
 impl Connection {
     /// Connects, or returns `None` if the listen queue is full.
     pub(crate) fn open(path: &Path) -> io::Result<Option<Connection>> {
+        socket_paths::check(path)?;
         let address = SocketAddrUnix::new(path).map_err(|_| io::ErrorKind::InvalidInput)?;
         let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
         let create = || socket_with(AddressFamily::UNIX, SocketType::STREAM, flags, None);

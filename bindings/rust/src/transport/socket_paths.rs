@@ -1,9 +1,19 @@
-//! The default paths of the agent's socket.
+//! The default paths of the agent's socket, and the check that no other user controls them.
 
-use std::env;
-use std::path::PathBuf;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::{env, fs, io};
+
+use rustix::process::geteuid;
+
+/// Whether this process has searched the default paths. Handles keep only the path that was found.
+static HAS_SEARCHED: AtomicBool = AtomicBool::new(false);
 
 /// The default paths of the agent's socket, in the order in which clients try them.
+///
+/// Any user can create the directory of the last one. [`Client::find`](crate::Client::find) uses it
+/// only if it belongs to this user, and nobody else can write to it.
 ///
 /// ```
 /// let paths = muster_client::socket_candidates();
@@ -11,14 +21,53 @@ use std::path::PathBuf;
 /// ```
 pub fn socket_candidates() -> Vec<PathBuf> {
     let mut candidates = Vec::new();
+    // After `su` or `sudo -E`, the variable still names the directory of another user.
     if let Some(runtime) = env::var_os("XDG_RUNTIME_DIR").map(PathBuf::from)
         && runtime.is_absolute()
-        && runtime.is_dir()
+        && require_own(&runtime).is_ok()
     {
         candidates.push(runtime.join("muster.sock"));
     }
     candidates.push(PathBuf::from("/run/muster/muster.sock"));
-    let user = rustix::process::geteuid().as_raw();
-    candidates.push(PathBuf::from(format!("/tmp/muster-{user}/muster.sock")));
+    candidates.push(temporary_directory().join("muster.sock"));
     candidates
+}
+
+/// Returns the default paths, and subjects all later connections to [`check`].
+pub(crate) fn begin_search() -> Vec<PathBuf> {
+    HAS_SEARCHED.store(true, Ordering::SeqCst);
+    socket_candidates()
+}
+
+/// Refuses the default path in `/tmp` if another user controls it.
+///
+/// Every connection needs this, not only the first. While the agent is down, its directory may be
+/// cleaned up, and another user may create it again.
+pub(crate) fn check(socket: &Path) -> io::Result<()> {
+    if !HAS_SEARCHED.load(Ordering::SeqCst) {
+        return Ok(());
+    }
+    let directory = temporary_directory();
+    if socket != directory.join("muster.sock") {
+        return Ok(());
+    }
+    require_own(&directory)
+}
+
+fn temporary_directory() -> PathBuf {
+    PathBuf::from(format!("/tmp/muster-{}", geteuid().as_raw()))
+}
+
+fn require_own(directory: &Path) -> io::Result<()> {
+    let (found, user) = (fs::symlink_metadata(directory)?, geteuid().as_raw());
+    if found.is_dir() && found.uid() == user && found.mode() & 0o022 == 0 {
+        return Ok(());
+    }
+    // This counts as a missing agent. A lasting error would let the other user end a client's wait
+    // for the agent at another path.
+    let why = format!(
+        "ignored, because {} is not a directory that only user {user} can write to",
+        directory.display()
+    );
+    Err(io::Error::new(io::ErrorKind::NotFound, why))
 }

@@ -114,7 +114,8 @@ fn no_agent(attempts: &[Attempt]) -> String {
 }
 
 fn attempt_error(attempt: &Attempt) -> String {
-    let is = |kind| attempt.error.kind() == kind;
+    // An error with a message of its own needs no explanation.
+    let is = |kind| attempt.error.kind() == kind && attempt.error.get_ref().is_none();
     let why = if attempt.is_no_socket() {
         "not a socket"
     } else if is(io::ErrorKind::NotFound) {
