@@ -131,29 +131,35 @@ fn derived_events_are_marked_and_counted() {
 }
 
 #[test]
-fn only_a_handler_without_catch_up_is_warned_and_runs_for_a_reset() {
+fn a_handler_runs_for_a_reset_only_if_it_asks_for_one() {
     let mut agent = Agent::start(&TestDir::new(), "n1");
     agent.wait_until_ready();
-    let watch = || agent.ask(&["watch", TYPES, "--exec", ECHO]);
-    let mut plain = Running::start(&mut watch());
-    let mut catching = Running::start(watch().arg("--catch-up"));
+    let handlers = [
+        ("--types=member-up,reset", "reset"),
+        ("--types=member-up", "member-up n1"),
+    ]
+    .map(|(types, run)| {
+        let mut watch = agent.ask(&["watch", types, "--exec", ECHO]);
+        (Running::start(&mut watch), run)
+    });
     wait_for_metrics(&agent.socket, &["muster_subscribers 2"]);
     agent.restart();
-    for (handler, run, warnings) in [(&mut plain, "reset", 1), (&mut catching, "member-up n1", 0)] {
-        assert_eq!(runs(handler, 1), [run]);
-        handler.kill();
-        assert_eq!(
-            handler.stderr.complete().matches("--catch-up").count(),
-            warnings
-        );
+    for (handler, run) in handlers {
+        assert_eq!(runs(&handler, 1)[0], run);
     }
 }
 
 #[test]
 fn types_that_cannot_be_derived_need_the_reset() {
     let agent = Agent::start(&TestDir::new(), "n1");
-    let refusal = agent.refusal(&["watch", "--catch-up", "--types=quorum-lost"]);
-    assert!(refusal.contains("add `reset` to --types"), "{refusal}");
+    for flags in [
+        &["--catch-up", "--types=quorum-lost"][..],
+        &["--exec=true", "--types=quorum-lost"],
+        &["--exec=true", "--types=member-dead", "--since=1.1"],
+    ] {
+        let refusal = agent.refusal(&[&["watch"], flags].concat());
+        assert!(refusal.contains("add `reset` to --types"), "{refusal}");
+    }
     let arguments = [
         "watch",
         "--initial",

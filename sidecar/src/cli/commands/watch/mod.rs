@@ -38,9 +38,9 @@ JSON on standard input. The environment has MUSTER_EVENT_TYPE, MUSTER_CURSOR and
 except for `reset`, MUSTER_MEMBER_NAME, MUSTER_MEMBER_ADDR, MUSTER_VIEW and MUSTER_EPOCH. Events
 about an app or an endpoint also set MUSTER_APP, and the latter MUSTER_SERVICE and MUSTER_CAUSE.
 
-Give handlers --catch-up. It replaces a `reset` by the member-*, app-* and endpoint-* events that
-were missed. Other types cannot be derived, so --types may then name them only together with
-`reset`.
+--catch-up replaces a `reset` by the member-*, app-* and endpoint-* events that were missed. Other
+types cannot be derived, so --types may then name them only together with `reset`. --exec implies
+--catch-up, unless --types names `reset` or --since is given.
 
 Examples:
   muster watch
@@ -49,7 +49,7 @@ Examples:
   muster watch --types member-dead --count 1       wait until a member dies
   muster watch --types shard-owned,shard-free      follow the moves of shards
   muster watch --since 1767323045678901.42
-  muster watch --types member-dead --catch-up --exec ./take-over
+  muster watch --types member-dead --exec ./take-over
   muster watch --initial --exec 'echo \"$MUSTER_MEMBER_NAME: $MUSTER_EVENT_TYPE\" >> members.log'";
 
 #[derive(Debug, Args)]
@@ -94,7 +94,10 @@ pub(crate) struct WatchArgs {
 
 impl WatchArgs {
     fn catches_up(&self) -> bool {
-        self.catch_up || self.initial
+        // A handler that has not asked for `reset` would act on it without a member, and never
+        // learn what happened in the gap.
+        let is_implied = self.exec.is_some() && !self.names(RESET) && self.since.is_none();
+        self.catch_up || self.initial || is_implied
     }
 
     /// The types that the flags name. Empty stands for the default ones.
@@ -133,7 +136,8 @@ impl WatchArgs {
         (client.service_events(&services, Some(cursor), &self.requested_types())).await
     }
 
-    /// Refuses flags with which events would be lost silently, and warns of an unexpected `reset`.
+    /// Refuses flags with which events would be lost silently, or a handler would get a `reset`
+    /// that it has not asked for.
     fn check(&self) -> Result<(), Failure> {
         let types = self.named_types();
         if types.is_empty() || self.names(RESET) {
@@ -142,22 +146,18 @@ impl WatchArgs {
         let other = types
             .iter()
             .find(|kind| !is_derivable(kind) && !is_of_endpoint(kind));
-        match (self.catches_up(), other) {
-            (true, Some(kind)) => {
-                notice!(
-                    "--catch-up cannot derive missed {kind} events; add `reset` to --types, and \
-                     read the current state when it arrives"
-                );
-                return Err(Failure::Ended(2));
+        let cause = match (self.catches_up(), other) {
+            (true, Some(kind)) => format!("missed {kind} events cannot be derived"),
+            (false, _) if self.exec.is_some() => {
+                "with --since, missed events cannot be derived".to_owned()
             }
-            (false, _) if self.exec.is_some() => notice!(
-                "if events are missed, as when the agent restarts, the command runs for `reset`, \
-                 without a member; use --catch-up to run it for the missed events of members, \
-                 apps and endpoints, or add `reset` to --types if it handles that"
-            ),
-            (true, None) | (false, _) => {}
-        }
-        Ok(())
+            (true, None) | (false, _) => return Ok(()),
+        };
+        notice!(
+            "{cause}, as after a restart of the agent; add `reset` to --types, and read the \
+             current state when it arrives"
+        );
+        Err(Failure::Ended(2))
     }
 }
 
