@@ -21,6 +21,9 @@ COPY --from=build /image/muster /usr/bin/muster
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 COPY --from=build --chown=65532:65532 /image/empty/ /
 ENV MUSTER_SOCKET=/run/muster/muster.sock
+# The default data directory is below this one. As a volume, it is writable even with a read-only root file system.
+ENV STATE_DIRECTORY=/var/lib/muster
+VOLUME /var/lib/muster
 USER 65532:65532
 ENTRYPOINT ["/usr/bin/muster"]
 CMD ["agent"]

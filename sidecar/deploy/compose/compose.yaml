@@ -11,9 +11,7 @@
 # Set APP_IMAGE to run your own, as docs/sidecar.md describes. An app must mount the volume. The socket has mode 0660,
 # so the app must be in the agent's group. Run it as a user other than 65532 and root, who may administer the cluster.
 #
-# Traffic is not encrypted in this example, so anything on the network `cluster` can join. For real use, create a key with
-# `muster keys generate`, and set MUSTER_KEY_FILE instead of MUSTER_PLAINTEXT. Mount the key's directory into each agent,
-# readable and writable by its user. If you mount only the file, the agent cannot replace it during a key rotation.
+# The service `key` generates the cluster's key at the first start, in the volume `keys`. Only the agents mount that.
 version: "3.8"
 
 x-sidecar: &sidecar
@@ -23,15 +21,19 @@ x-sidecar: &sidecar
     MUSTER_CLUSTER: demo
     MUSTER_BIND: 0.0.0.0:7946
     # Every agent lists all three, so a restarted member can rejoin through the others, even if their addresses changed.
+    # Only a majority of this list can form a cluster, so all agents need the same one.
     MUSTER_JOIN: muster1:7946,muster2:7946,muster3:7946
-    MUSTER_PLAINTEXT: send
-    MUSTER_EXPECT: "3"
+    MUSTER_KEY_FILE: /etc/muster/keys
     MUSTER_DATA_DIR: /var/lib/muster/data
     # This group may use locks, shards, apps, services, calls and ledgers, but not administer the agent or the cluster.
     MUSTER_APP_GROUPS: "65532"
     # Each agent serves one app, which may use every name, and set every tag but `zone`.
     MUSTER_APP_RIGHTS: "@65532 lock:* shard:* service:* ledger:* call:* answer:* tag:*,consul-http service:*"
-    MUSTER_HTTP: 0.0.0.0:7980
+    # Only the health checks and the metrics.
+    MUSTER_MONITORING_HTTP: 0.0.0.0:7980
+    MUSTER_RESTART_POLICY: always
+  depends_on:
+    key: { condition: service_completed_successfully }
   networks: [cluster]
   read_only: true
   cap_drop: [ALL]
@@ -52,18 +54,29 @@ x-app: &app
   restart: unless-stopped
 
 services:
+  key:
+    image: ${MUSTER_IMAGE:-muster}
+    command: [keys, generate, --if-missing, /var/lib/muster/keys]
+    # A new volume gets the owner of this directory in the image, which is the agents' user.
+    volumes: ["keys:/var/lib/muster"]
+    healthcheck: { disable: true }
+    network_mode: none
+    read_only: true
+    cap_drop: [ALL]
+    security_opt: ["no-new-privileges:true"]
+
   muster1:
     <<: *sidecar
     environment: { <<: *environment, MUSTER_NAME: muster1 }
-    volumes: ["socket1:/run/muster", "data1:/var/lib/muster"]
+    volumes: ["socket1:/run/muster", "data1:/var/lib/muster", "keys:/etc/muster"]
   muster2:
     <<: *sidecar
     environment: { <<: *environment, MUSTER_NAME: muster2 }
-    volumes: ["socket2:/run/muster", "data2:/var/lib/muster"]
+    volumes: ["socket2:/run/muster", "data2:/var/lib/muster", "keys:/etc/muster"]
   muster3:
     <<: *sidecar
     environment: { <<: *environment, MUSTER_NAME: muster3 }
-    volumes: ["socket3:/run/muster", "data3:/var/lib/muster"]
+    volumes: ["socket3:/run/muster", "data3:/var/lib/muster", "keys:/etc/muster"]
 
   app1: { <<: *app, depends_on: [muster1], volumes: ["socket1:/run/muster:ro"] }
   app2: { <<: *app, depends_on: [muster2], volumes: ["socket2:/run/muster:ro"] }
@@ -73,6 +86,7 @@ networks:
   cluster:
 
 volumes:
+  keys:
   socket1:
   socket2:
   socket3:

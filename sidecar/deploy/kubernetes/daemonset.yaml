@@ -7,6 +7,10 @@
 # Replace the Deployment `app` with your own. All traffic is encrypted with the key in this secret:
 #   muster keys generate keys && kubectl create secret generic muster-keys --from-file=keys
 #
+# The agents start once this ConfigMap says how many of them form a cluster. N must be more than half of the nodes, and no
+# more than their total. With less, the nodes can form two clusters.
+#   kubectl create configmap muster-nodes --from-literal=expect=N
+#
 # Generated from the Helm chart by sidecar/deploy/helm/manifests.
 ---
 apiVersion: v1
@@ -73,6 +77,11 @@ spec:
           imagePullPolicy: IfNotPresent
           args: [agent]
           env:
+            - name: MUSTER_EXPECT
+              valueFrom:
+                configMapKeyRef:
+                  key: expect
+                  name: muster-nodes
             - { name: MUSTER_CLUSTER, value: "nodes" }
             - name: MUSTER_NAME
               valueFrom: { fieldRef: { fieldPath: spec.nodeName } }
@@ -80,11 +89,11 @@ spec:
             - name: HOST_IP
               valueFrom: { fieldRef: { fieldPath: status.hostIP } }
             - { name: MUSTER_BIND, value: "$(HOST_IP)" }
-            - { name: MUSTER_HTTP, value: "$(HOST_IP)" }
+            # Only the health checks and the metrics.
+            - { name: MUSTER_MONITORING_HTTP, value: "$(HOST_IP)" }
             - { name: MUSTER_JOIN, value: "muster-nodes:7946" }
             - { name: MUSTER_KEY_FILE, value: /etc/muster/keys }
-            # The number of agents needed to form a cluster: more than half of them, and no more than their total.
-            - { name: MUSTER_EXPECT, value: "3" }
+            - { name: MUSTER_RESTART_POLICY, value: always }
             - { name: MUSTER_DATA_DIR, value: /var/lib/muster/data }
             - { name: MUSTER_SOCKET_GROUP, value: "65532" }
             # This group may use locks, shards, apps, services, calls and ledgers, but not administer the agent or the cluster.

@@ -105,11 +105,13 @@ spec:
             - name: POD_IP
               valueFrom: { fieldRef: { fieldPath: status.podIP } }
             - { name: MUSTER_BIND, value: "$(POD_IP)" }
-            - { name: MUSTER_HTTP, value: "$(POD_IP)" }
+            # Only the health checks and the metrics.
+            - { name: MUSTER_MONITORING_HTTP, value: "$(POD_IP)" }
             - { name: MUSTER_JOIN, value: "muster:7946" }
             - { name: MUSTER_KEY_FILE, value: /etc/muster/keys }
             # The number of agents needed to form a cluster: more than half of them, and no more than their total.
             - { name: MUSTER_EXPECT, value: "3" }
+            - { name: MUSTER_RESTART_POLICY, value: always }
             - { name: MUSTER_DATA_DIR, value: /var/lib/muster/data }
             # This group may use locks, shards, apps, services, calls and ledgers, but not administer the agent or the cluster.
             - { name: MUSTER_APP_GROUPS, value: "65532" }

@@ -567,7 +567,9 @@ impl EventLoop {
         let (answer, result) = match stop {
             Stop::Left => {
                 tracing::info!("left");
-                (Ok(Outcome::Done), Ok(End::Left))
+                let was_asked = !self.leaving.is_empty();
+                let end = if was_asked { End::Left } else { End::Stopped };
+                (Ok(Outcome::Done), Ok(end))
             }
             Stop::NameFree => {
                 let now = self.handle.clock().now();

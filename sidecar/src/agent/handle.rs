@@ -29,6 +29,7 @@ use crate::access::CurrentRules;
 use crate::agent::EventLog;
 use crate::catalog::SharedCatalog;
 use crate::clock::Clock;
+use crate::settings::RestartPolicy;
 
 /// The capacity of the command queue. Senders wait while it is full.
 const COMMAND_QUEUE: usize = 64;
@@ -83,6 +84,7 @@ struct Shared {
     /// Weak, because its tasks have handles.
     executor: RefCell<Weak<LocalExecutor<'static>>>,
     listeners: Cell<Listeners>,
+    restart_policy: Cell<Option<RestartPolicy>>,
     rules: CurrentRules,
     /// The format of the data directory at the start, if there is one.
     found_format: Cell<Option<u64>>,
@@ -134,6 +136,7 @@ impl Handle {
             cleanup: RefCell::default(),
             executor: RefCell::default(),
             listeners: Cell::default(),
+            restart_policy: Cell::default(),
             rules: CurrentRules::default(),
             found_format: Cell::default(),
             node: RefCell::new(node),
@@ -207,6 +210,14 @@ impl Handle {
 
     pub(crate) fn listeners(&self) -> Listeners {
         self.0.listeners.get()
+    }
+
+    pub(crate) fn set_restart_policy(&self, policy: Option<RestartPolicy>) {
+        self.0.restart_policy.set(policy);
+    }
+
+    pub(crate) fn restart_policy(&self) -> Option<RestartPolicy> {
+        self.0.restart_policy.get()
     }
 
     pub(crate) fn set_listeners(&self, listeners: Listeners) {

@@ -176,7 +176,9 @@ impl AgentError {
 
 /// How an instance ended.
 pub(crate) enum End {
-    /// It left the cluster as requested.
+    /// It stopped gracefully, after a signal or the end of its required app.
+    Stopped,
+    /// It left the cluster after `muster leave`.
     Left,
     /// The host has got a better address to advertise.
     NewAddress(RuntimeChanges),

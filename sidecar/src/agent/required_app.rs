@@ -7,6 +7,7 @@ use muster_swim::{Action, App, Node};
 use smol::channel::{Receiver, Sender};
 use smol::future::or;
 
+use super::End;
 use super::handle::Handle;
 use super::process::Signal;
 use super::report;
@@ -19,7 +20,7 @@ pub(crate) enum AppWait {
     /// The app is attached. Carries the node's deferred actions, and a pending reload signal.
     Attached(Vec<Action>, Option<Signal>),
     /// The agent must exit. It has not joined, so it sends no leave message.
-    Ended,
+    Ended(End),
 }
 
 enum Input {
@@ -63,14 +64,14 @@ pub(crate) async fn until_attached(
                 let _ = answer.try_send(result);
                 if ends {
                     tracing::info!(reason = "command", "ended-before-app");
-                    return end(requests);
+                    return end(requests, End::Left);
                 }
             }
             Input::Job(job) => handle.run_job(job, handle.clock().now()),
             Input::Signal(Signal::Reload) => reload = Some(Signal::Reload),
             Input::Signal(signal @ (Signal::Terminate | Signal::Interrupt | Signal::Leave)) => {
                 tracing::info!(reason = signal.as_str(), "ended-before-app");
-                return end(requests);
+                return end(requests, End::Stopped);
             }
         }
     }
@@ -121,12 +122,12 @@ fn apply(command: Command, app: &str, handle: &Handle) -> Result<Ended, CommandE
     }
 }
 
-fn end(requests: &Receiver<Request>) -> AppWait {
+fn end(requests: &Receiver<Request>, end: End) -> AppWait {
     requests.close();
     while let Ok(request) = requests.try_recv() {
         refuse(&request.answer);
     }
-    AppWait::Ended
+    AppWait::Ended(end)
 }
 
 fn refuse(answer: &Sender<Result<Outcome, CommandError>>) {

@@ -273,7 +273,6 @@ impl State {
 
 impl Acceptor for FakeListener {
     type Stream = FakeConnection;
-    const NAME: ListenerName = ListenerName::Socket;
 
     async fn accept(&self) -> io::Result<FakeConnection> {
         std::future::pending().await

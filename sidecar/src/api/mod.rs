@@ -1,6 +1,6 @@
 //! The agent's API: HTTP/1.1 and JSON on a UNIX socket, with events as server-sent events.
 //!
-//! `listener` binds the two listeners and identifies their clients, `server` accepts and limits
+//! `listener` binds the listeners and identifies their clients, `server` accepts and limits
 //! connections, `routes` handles requests, and `body` streams the responses.
 
 mod body;
@@ -24,6 +24,7 @@ mod ui;
 use smol::future::or;
 
 pub(crate) use consul::{Consul, ConsulAnswers, ConsulWrites};
+pub(crate) use listener::tcp::TcpListeners;
 pub use listener::tcp::{HttpError, HttpListener, bind_http};
 pub use listener::unix::{Listener, SocketError, bind};
 pub use server::in_turns;
@@ -61,19 +62,21 @@ pub async fn serve_until(
         http_hosts,
         ..Lists::default()
     }));
-    serve_with_rules(listener, http, handle, stop).await;
+    let monitoring = None;
+    let tcp = TcpListeners { http, monitoring };
+    serve_with_rules(listener, tcp, handle, stop).await;
 }
 
 /// Like [`serve_until`], with the rules that the handle has at the time of each request.
 pub(crate) async fn serve_with_rules(
     listener: Listener,
-    http: Option<HttpListener>,
+    tcp: TcpListeners,
     handle: Handle,
     stop: impl Future<Output = ()>,
 ) {
     let key = ResumeKey::load(listener.path().to_owned(), handle.paths().data_dir).await;
     let refresh = refresh_ids(handle.rules().clone());
     let shared = state::Shared::new(handle).with_key(key);
-    let serve = server::run(listener, http, shared, server::Bounds::default(), stop);
+    let serve = server::run(listener, tcp, shared, server::Bounds::default(), stop);
     or(serve, refresh).await;
 }

@@ -23,7 +23,8 @@ info:
     the names that it grants, which may include tags.
     The optional TCP listener (`--http`) serves the same paths
     read-only. It requires `Host` to be an IP address, `localhost` or a name in `http_hosts`, and rejects cross-site
-    requests from browsers. Later releases may add fields and values, but never rename them. `HEAD` works wherever `GET`
+    requests from browsers. The listener `--monitoring-http` has the same rules, and serves only `/metrics`, `/healthz` and
+    `/readyz`. Later releases may add fields and values, but never rename them. `HEAD` works wherever `GET`
     does. An unknown path returns 404 with a problem document (`no-such-route`). Malformed HTTP returns 400 or 431
     without a body.
 servers:
@@ -1484,6 +1485,7 @@ paths:
     post:
       operationId: leave
       summary: Leave the cluster and stop the agent.
+      description: An agent whose `restart_policy` is `always` refuses this with `not-allowed`.
       responses:
         200:
           description: The member has left. The agent exits immediately after this response.

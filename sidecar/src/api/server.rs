@@ -26,7 +26,7 @@ use super::listener::admission::AdmittedBody;
 use super::listener::hyper_io::HyperIo;
 use super::listener::slot_body::SlotBody;
 use super::listener::slots::{PerUsage, Permit, Slot, Slots, Usage};
-use super::listener::tcp::HttpListener;
+use super::listener::tcp::{HttpListener, TcpListeners};
 use super::listener::timer::HeadTimer;
 use super::listener::unix::Listener;
 use super::listener::{Acceptor, Caller, ListenerName, last_response};
@@ -104,7 +104,7 @@ fn open_file_limit() -> usize {
 /// Serves until `stop` completes, and then finishes the responses in progress.
 pub(super) async fn run(
     socket: Listener,
-    http: Option<HttpListener>,
+    tcp: TcpListeners,
     shared: Shared,
     bounds: Bounds,
     stop: impl Future<Output = ()>,
@@ -118,18 +118,19 @@ pub(super) async fn run(
     let (alive, ended) = bounded::<Infallible>(1);
     let server = |name, bounds| Server::new(&shared, name, bounds, stopped.clone(), alive.clone());
     let local = server(ListenerName::Socket, bounds);
-    let remote = server(ListenerName::Http, bounds.for_tcp());
+    let remote = |name, listener| (server(name, bounds.for_tcp()), listener);
+    let http = (tcp.http).map(|listener| remote(ListenerName::Http, listener));
+    let monitoring = (tcp.monitoring).map(|listener| remote(ListenerName::Monitoring, listener));
     drop((stopped, alive));
     let serving = async {
         let accept_local = local.accept(&executor, &socket);
-        let accept_remote = async {
-            match &http {
-                Some(http) => remote.accept(&executor, http).await,
-                None => std::future::pending().await,
-            }
+        let accept_remote = async |remote: &Option<(Server, HttpListener)>| match remote {
+            Some((server, listener)) => server.accept(&executor, listener).await,
+            None => std::future::pending().await,
         };
+        let accept_remote = or(accept_remote(&http), accept_remote(&monitoring));
         or(or(accept_local, accept_remote), stop).await;
-        drop((socket, http, local, remote, stop_sender));
+        drop((socket, local, http, monitoring, stop_sender));
         stopping.set(true);
         handle.log().borrow_mut().wake();
         handle.wake();
@@ -144,7 +145,7 @@ pub(super) async fn run(
 }
 
 impl Bounds {
-    /// The TCP listener has lower limits, so that remote clients leave resources for local ones.
+    /// A TCP listener has lower limits, so that remote clients leave resources for local ones.
     fn for_tcp(self) -> Bounds {
         Bounds {
             connections: self.connections.divided_by(4),
@@ -243,7 +244,7 @@ impl Server {
                 Err(error) if is_client_error(&error) => continue,
                 Err(error) => {
                     let now = self.handler.handle.clock().now();
-                    watch.failed(D::NAME.as_str(), &error, now);
+                    watch.failed(self.handler.listener.as_str(), &error, now);
                     wait(ACCEPT_PAUSE).await;
                     continue;
                 }

@@ -356,7 +356,9 @@ fn run(cli: Cli) -> Result<(), Failure> {
         .or(variable.map(PathBuf::from));
     let socket = socket.as_deref();
     match cli.command {
-        Command::Agent(args) => Ok(daemon::run(settings::Settings::load(args)?)?),
+        Command::Agent(args) => {
+            Failure::unless_zero(daemon::run_to_status(settings::Settings::load(args)?)?)
+        }
         Command::Settings(args) => show_settings::run(socket, args),
         Command::Dev(args) => Ok(dev::run(&args)?),
         Command::Simulate(args) => simulate::run(&args),

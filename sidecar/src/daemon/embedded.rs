@@ -78,5 +78,6 @@ pub fn run_embedded(
             code: 137,
         }))
     };
-    reactor.block_on(api::in_turns(&executor, smol::future::or(ended, member)))
+    let result = reactor.block_on(api::in_turns(&executor, smol::future::or(ended, member)));
+    result.map(drop)
 }

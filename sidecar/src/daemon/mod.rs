@@ -2,6 +2,7 @@
 
 mod discovery;
 mod embedded;
+mod http;
 mod member;
 #[cfg(test)]
 mod tests;
@@ -28,7 +29,10 @@ use crate::agent::{
 use crate::api::{self, HttpError, HttpListener, SocketError};
 use crate::clock::Clock;
 use crate::log::Log;
-use crate::settings::{self, Settings};
+use crate::settings::{self, RestartPolicy, Settings};
+
+/// The exit status that asks the supervisor for a restart: `EX_TEMPFAIL` of `sysexits.h`.
+const RESTART_STATUS: u8 = 75;
 
 /// An error that prevented an agent from starting, or stopped it without leaving the cluster.
 #[derive(Debug, thiserror::Error)]
@@ -61,6 +65,11 @@ impl DaemonError {
 
 /// Runs an agent until it has left or fails. This blocks, and must be called only once per process.
 pub fn run(settings: Settings) -> Result<(), DaemonError> {
+    run_to_status(settings).map(drop)
+}
+
+/// Like [`run`], and returns the exit status.
+pub(crate) fn run_to_status(settings: Settings) -> Result<u8, DaemonError> {
     if let Some(parent) = settings.parent {
         process::exit_with_parent(parent).map_err(system("set the parent-death signal"))?;
     }
@@ -82,7 +91,7 @@ pub fn run(settings: Settings) -> Result<(), DaemonError> {
 ///
 /// The caller drives `executor` and `reactor` on this thread. `serving` is called with the path of
 /// the local socket once it accepts connections. `log` is set if the agent owns the process, in
-/// which case it also notifies systemd.
+/// which case it also notifies systemd. Returns the exit status.
 async fn run_member(
     mut settings: Settings,
     executor: Rc<LocalExecutor<'static>>,
@@ -90,7 +99,7 @@ async fn run_member(
     signals: Receiver<Signal>,
     log: Option<Log>,
     serving: impl FnOnce(PathBuf),
-) -> Result<(), DaemonError> {
+) -> Result<u8, DaemonError> {
     let (mut previous, mut serving) = (None, Some(serving));
     loop {
         let (executor, signals, log) = (Rc::clone(&executor), signals.clone(), log.clone());
@@ -109,7 +118,10 @@ async fn run_member(
             previous,
         );
         let changes = match member.await? {
-            End::Left => return Ok(()),
+            End::Stopped if settings.restart_policy == Some(RestartPolicy::OnFailure) => {
+                return Ok(RESTART_STATUS);
+            }
+            End::Stopped | End::Left => return Ok(0),
             End::NewAddress(changes) => changes,
             End::NameFree { voters, changes } => {
                 tracing::info!(name = %settings.name, "name-free");
@@ -152,7 +164,7 @@ async fn run_instance(
         unless_stopped(step, &signals).await?
     else {
         tracing::info!("ended-before-start");
-        return Ok(End::Left);
+        return Ok(End::Stopped);
     };
     let socket = match &settings.socket {
         Some(path) => path.clone(),
@@ -176,7 +188,7 @@ async fn run_instance(
         tracing::warn!(doubt, "doubtful-settings");
     }
     let listener = api::bind(&socket, &settings.access)?;
-    let http = open_http(&settings)?;
+    let tcp = http::bind(&settings)?;
     let discovery = discovery::Sockets::bind(&settings)?;
     let seed = agent::generate_seed().map_err(system("generate random numbers"))?;
     identity.name = settings.name.clone();
@@ -208,22 +220,21 @@ async fn run_instance(
             .map_err(system("restore the ledgers"))?;
     }
     agent::announce(&node, &sockets, &socket);
-    if let Some(http) = &http {
-        announce_http(http);
-    }
+    http::announce(&tcp);
     serving(socket.clone());
 
     let events = EventLog::new(origin, settings.event_buffer);
     let (handle, requests) = Handle::new(node, Rc::new(events.into()), clock);
     handle.set_paths(agent::paths(&settings, data_dir));
     handle.set_executor(&executor);
+    handle.set_restart_policy(settings.restart_policy);
     handle.set_found_format(store.as_ref().map(Store::found_format));
     handle.rules().replace(settings.rules());
     handle.start_tags(tag_store).await;
     handle.start_history(&settings, data_dir);
     handle.start_services(&settings, services, log.is_none());
     handle.set_listeners(Listeners {
-        http: http.as_ref().map(HttpListener::addr),
+        http: tcp.http.as_ref().map(HttpListener::addr),
         ..Listeners::default()
     });
     let _listeners = discovery.start(&settings, &handle)?;
@@ -234,7 +245,7 @@ async fn run_instance(
     };
     let api = executor.spawn(api::serve_with_rules(
         listener,
-        http,
+        tcp,
         handle.clone(),
         until_stopped,
     ));
@@ -249,11 +260,11 @@ async fn run_instance(
         drop(sockets);
         match required_app::until_attached(app, &handle, &requests, &signals).await {
             AppWait::Attached(actions, reload) => (early, missed) = (actions, missed.or(reload)),
-            AppWait::Ended => {
+            AppWait::Ended(end) => {
                 handle.stop_history().await;
                 drop(stop);
                 api.await;
-                return Ok(End::Left);
+                return Ok(end);
             }
         }
         sockets = Sockets::open(addr, reactor).map_err(AgentError::from)?;
@@ -276,7 +287,7 @@ async fn run_instance(
     {
         file.store(ledgers).await;
     }
-    if matches!(result, Ok(End::Left)) {
+    if matches!(result, Ok(End::Stopped | End::Left)) {
         handle.record_own_leave();
         if let Some(file) = departure {
             file.update(handle.read(Node::me)).await;
@@ -309,24 +320,4 @@ async fn unless_stopped<T>(
     let step = async { step.await.map(Some) };
     let step = smol::future::or(ended, step).await?;
     Ok(step.map(|step| (step, missed.take())))
-}
-
-fn open_http(settings: &Settings) -> Result<Option<HttpListener>, HttpError> {
-    let open = |addr| api::bind_http(addr, &settings.http_hosts);
-    settings.http.map(open).transpose()
-}
-
-fn announce_http(http: &HttpListener) {
-    let addr = http.addr();
-    if addr.ip().is_loopback() {
-        tracing::info!(%addr, "http-started");
-    } else {
-        tracing::warn!(
-            %addr,
-            consequence = "anyone who can reach this address can read members, events and metrics \
-                           without authentication",
-            advice = "restrict it to a trusted network with a firewall, or use a loopback address",
-            "http-open-to-network"
-        );
-    }
 }

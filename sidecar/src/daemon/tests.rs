@@ -60,7 +60,7 @@ impl Agents {
         Agent {
             socket,
             signals,
-            task: self.executor.spawn(task),
+            task: self.executor.spawn(async { task.await.map(drop) }),
         }
     }
 }
@@ -397,7 +397,7 @@ fn the_port_is_closed_when_the_event_loop_returns() {
             .expect("it starts")
             .run(Some(Signal::Terminate), Vec::new())
             .await;
-        assert!(matches!(end, Ok(End::Left)));
+        assert!(matches!(end, Ok(End::Stopped)));
         Sockets::open(addr, &agents.reactor).expect("the port is free again");
     });
 }

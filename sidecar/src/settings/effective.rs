@@ -102,6 +102,8 @@ impl Settings {
             "socket" => path(self.socket.as_ref()?),
             "socket_group" => self.access.group.clone()?,
             "http" => self.http?.to_string(),
+            "monitoring_http" => self.monitoring_http?.to_string(),
+            "restart_policy" => self.restart_policy?.as_str().to_owned(),
             "service_dir" => path(self.service_dir.as_ref()?),
             "dns" => self.dns?.to_string(),
             "consul_http" => self.consul_http?.to_string(),

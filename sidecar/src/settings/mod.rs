@@ -18,6 +18,7 @@ mod preset;
 mod problem;
 mod protocol;
 mod reload;
+mod restart_policy;
 mod services;
 mod socket;
 mod state;
@@ -58,6 +59,7 @@ pub(crate) use flags::ProtocolFlags;
 pub(crate) use interface::Selector;
 pub(crate) use layer::Layer;
 pub(crate) use protocol::{merge_protocol, protocol_of_file, protocol_of_flags};
+pub(crate) use restart_policy::RestartPolicy;
 pub(crate) use services::ServiceFiles;
 pub(crate) use socket::temporary_root;
 pub(crate) use synonyms::equivalent;
@@ -107,6 +109,8 @@ pub struct Settings {
     pub leave_on_terminate: bool,
     /// Whether this member never returns under its name. That implies `leave_on_terminate`.
     pub(crate) ephemeral: bool,
+    /// When the agent's supervisor restarts it, if that is known.
+    pub(crate) restart_policy: Option<RestartPolicy>,
     /// The path of the local socket. `None` means [`default_socket`].
     pub socket: Option<PathBuf>,
     /// The access rules of the local socket.
@@ -120,6 +124,8 @@ pub struct Settings {
     pub(crate) rights: Rights,
     /// The TCP address of the read-only API, if it is enabled.
     pub http: Option<SocketAddr>,
+    /// The TCP address of the health checks and the metrics alone, if it is enabled.
+    pub(crate) monitoring_http: Option<SocketAddr>,
     /// The host names that the read-only API accepts in `Host`, in lower case.
     pub http_hosts: Vec<String>,
     /// The directory with one file for each service, if there is one.
@@ -391,6 +397,7 @@ impl Settings {
             key_grace: Duration::from_secs(24 * 3600),
             restart_grace: Duration::from_secs(10),
             leave_on_terminate: false,
+            restart_policy: None,
             ephemeral: false,
             plaintext: None,
             tags: Tags::default(),
@@ -404,6 +411,7 @@ impl Settings {
             app_rights: Vec::new(),
             rights: Rights::default(),
             http: None,
+            monitoring_http: None,
             http_hosts: Vec::new(),
             service_dir: None,
             services: Vec::new(),
@@ -524,7 +532,9 @@ fn refusal(setting: &Setting, text: &str) -> Option<String> {
     match setting.name {
         "key_file" if values::is_secret(bare) => Some(KEY_INSTEAD_OF_PATH.to_owned()),
         "join" if text.contains('=') => Some(CLOUD_DISCOVERY.to_owned()),
-        "bind" | "advertise" | "join" | "http" | "dns" | "consul_http" if text.contains('%') => {
+        "bind" | "advertise" | "join" | "http" | "monitoring_http" | "dns" | "consul_http"
+            if text.contains('%') =>
+        {
             Some(ZONED.to_owned())
         }
         "app_rights" => {

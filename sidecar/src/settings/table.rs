@@ -350,9 +350,25 @@ pub static TABLE: &[Setting] = &[
         show: |_| "none".to_owned(),
     },
     Setting {
+        name: "monitoring_http",
+        doc: "TCP address that serves only /metrics, /healthz and /readyz, without authentication",
+        value_name: "IP:PORT",
+        form: Form::Text,
+        allowed: Allowed::Words(
+            "an IP address with an optional port, such as 10.0.0.1:7980 or 10.0.0.1",
+        ),
+        take: |s, text| {
+            put(
+                &mut s.monitoring_http,
+                values::listener(text, 7980).map(Some),
+            )
+        },
+        show: |_| "none".to_owned(),
+    },
+    Setting {
         name: "http_hosts",
-        doc: "Names allowed in the Host header on the http and consul_http addresses, besides IP \
-              addresses and localhost",
+        doc: "Names allowed in the Host header on the http, monitoring_http and consul_http \
+              addresses, besides IP addresses and localhost",
         value_name: "NAME",
         form: Form::List(|s| &mut s.http_hosts),
         allowed: Allowed::Words("up to 64 host names without a port"),
@@ -467,6 +483,22 @@ pub static TABLE: &[Setting] = &[
         allowed: Allowed::Words("true or false"),
         take: |s, text| put(&mut s.ephemeral, text.parse().ok()),
         show: |s| s.ephemeral.to_string(),
+    },
+    Setting {
+        name: "restart_policy",
+        doc: "When the agent's supervisor restarts it. With `on-failure`, only `muster leave` makes \
+              the agent exit with status 0, and any other graceful stop with 75. With `always`, \
+              `muster leave` is refused",
+        value_name: "POLICY",
+        form: Form::Text,
+        allowed: Allowed::Words("on-failure or always"),
+        take: |s, text| {
+            put(
+                &mut s.restart_policy,
+                super::RestartPolicy::parse(text).map(Some),
+            )
+        },
+        show: |_| "none".to_owned(),
     },
     Setting {
         name: "event_buffer",

@@ -298,3 +298,14 @@ fn a_key_in_place_of_its_id_is_not_logged() {
     let line = log.line("the request", |line| line.contains("api-change"));
     assert!(line.contains("status=400") && !line.contains(key), "{line}");
 }
+
+#[test]
+fn generate_if_missing_keeps_an_existing_key() {
+    let dir = TestDir::new();
+    let path = dir.join("keys");
+    let generate = || {
+        stdout(&mut muster(&["keys", "generate", "--if-missing", &path]));
+        std::fs::read_to_string(&path).expect("the file exists")
+    };
+    assert_eq!(generate(), generate());
+}

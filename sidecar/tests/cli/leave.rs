@@ -1,6 +1,6 @@
 //! Leaving the cluster.
 
-use muster_tests::{Agent, TestDir, output, signal, wait_for};
+use muster_tests::{Agent, TestDir, muster, output, signal, stdout, wait_for};
 use rustix::process::Signal;
 
 /// Without the setting the stopped voter would keep its slot for a second, and the two would be a
@@ -53,4 +53,41 @@ fn the_only_voter_warns_if_it_leaves_members_without_a_quorum() {
         String::from_utf8_lossy(&left.stderr).contains("muster recover")
     };
     assert_eq!([warns(&[]), warns(&["--non-voting"])], [false, true]);
+}
+
+/// A supervisor restarts the agent after every status but 0.
+#[test]
+fn with_the_policy_on_failure_only_leave_ends_the_agent_with_status_0() {
+    let status_after = |flags: &[&str], command: Option<&[&str]>| {
+        let mut agent = Agent::start_with(&TestDir::new(), "n1", flags);
+        match command {
+            Some(command) => drop(stdout(muster(command).env("MUSTER_SOCKET", &agent.socket))),
+            None => agent.running.signal(Signal::TERM),
+        }
+        agent.running.wait().code()
+    };
+    let (policy, require) = ("--restart-policy=on-failure", "--require=web");
+    let (leave, app) = (&["leave"][..], &["attach", "--name=web", "--", "true"][..]);
+    for (flags, command, status) in [
+        (&[policy][..], Some(leave), 0),
+        (&[policy, require], Some(leave), 0),
+        (&[policy], None, 75),
+        (&[policy, require], None, 75),
+        (&[policy, require], Some(app), 75),
+        (&[], Some(leave), 0),
+        (&[require], Some(app), 0),
+    ] {
+        let found = status_after(flags, command);
+        assert_eq!(found, Some(status), "{flags:?} {command:?}");
+    }
+}
+
+#[test]
+fn an_agent_that_is_always_restarted_refuses_to_leave() {
+    let mut agent = Agent::start_with(&TestDir::new(), "n1", &["--restart-policy=always"]);
+    let refusal = agent.refusal(&["leave"]);
+    assert!(refusal.contains("muster remove n1"), "{refusal}");
+    agent.wait_until_ready();
+    agent.running.signal(Signal::TERM);
+    assert!(agent.running.wait().success());
 }

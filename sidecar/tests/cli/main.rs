@@ -34,6 +34,7 @@ mod leave;
 mod ledgers;
 mod locks;
 mod many_locks;
+mod monitoring;
 mod old_kernel;
 mod pair;
 mod problems;

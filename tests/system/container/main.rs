@@ -137,6 +137,14 @@ fn the_cluster_forms(docker: &Docker) {
     assert_eq!(container["Config"]["User"], "65532:65532");
     let metrics = docker.http("muster1", "/metrics");
     assert!(metrics.contains("\nmuster_ready 1.0\n"), "{metrics}");
+    let members = docker.http("muster1", "/v1/members");
+    assert!(members.starts_with("HTTP/1.1 403 "), "{members}");
+    // The agents share one key file, and can all replace it.
+    let agent = docker.name("muster1");
+    docker.docker(&["exec", &agent, "muster", "keys", "rotate"]);
+    let refusal = docker.try_docker(&["exec", &agent, "muster", "leave"]);
+    let refusal = refusal.expect_err("Docker would restart the agent");
+    assert!(refusal.contains("muster remove muster1"), "{refusal}");
 }
 
 fn one_is_killed_and_comes_back_elsewhere(docker: &Docker) {
@@ -225,6 +233,8 @@ fn the_image_needs_nothing_but_a_place_for_its_socket() {
             .map(drop)
     });
     ready.expect("it forms a cluster of one");
+    let generate = ["keys", "generate", "/var/lib/muster/example"];
+    docker.docker(&[&["exec", "alone", "/usr/bin/muster"], &generate[..]].concat());
     docker.docker(&["stop", "alone"]);
     let left = docker.docker(&["logs", "alone"]);
     assert!(left.contains(" left"), "{left}");
@@ -257,6 +267,8 @@ fn access_lists_apply_to_a_socket_in_a_host_directory() {
         "MUSTER_ALLOW_USERS=4000",
         "--env",
         "MUSTER_READ_USERS=1000",
+        "--tmpfs",
+        "/var/lib/muster:uid=0,mode=0755",
         "--volume",
         &volume,
         docker::IMAGE,

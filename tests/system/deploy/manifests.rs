@@ -219,8 +219,14 @@ fn template(arguments: &[&str]) -> Command {
     helm
 }
 
+/// Adds the values that have no default.
 fn render(arguments: &[&str]) -> String {
-    succeed(template(arguments).arg("--set=key.existingSecret=mine"))
+    let has_replicas = |word: &&str| KINDS[1..].iter().any(|kind| word.contains(kind));
+    let mut helm = template(arguments);
+    if !arguments.iter().any(has_replicas) {
+        helm.arg("--set=expect=3");
+    }
+    succeed(helm.arg("--set=key.existingSecret=mine"))
 }
 
 fn refusal(arguments: &[&str]) -> String {
@@ -241,7 +247,8 @@ fn the_manifests_are_generated_from_the_chart() {
 
 #[test]
 fn the_chart_is_valid_with_its_options() {
-    succeed(Command::new("helm").args(["lint", "--strict"]).arg(chart()));
+    let lint = ["lint", "--strict", "--set=expect=3"];
+    succeed(Command::new("helm").args(lint).arg(chart()));
     let folder = tempfile::tempdir().expect("the temporary folder can be written");
     let options = [
         "--set=dns.enabled=true,dns.clusterIP=10.96.0.53,persistence.storageClass=fast",
@@ -266,6 +273,13 @@ fn the_chart_is_valid_with_its_options() {
 #[test]
 fn a_mistake_in_the_values_is_named() {
     for (values, named) in [
+        ("expect=0", "more than half of the nodes that run"),
+        (
+            "expect=0,voters.nodeSelector.a=b",
+            "voters.nodeSelector selects",
+        ),
+        ("extraEnv[0].name=MUSTER_EXPECT", "sets MUSTER_EXPECT"),
+        ("httpApi=true", "httpApi"),
         ("outage_tolerance=5s", "outage_tolerance"),
         ("outageTolerance=5", "outageTolerance"),
         ("outageTolerance=soon", "outageTolerance"),
@@ -290,7 +304,7 @@ fn a_mistake_in_the_values_is_named() {
         ("settings.non_voting=true", "set join, cluster"),
         ("join={voters}", "join needs settings.non_voting"),
     ] {
-        let error = refusal(&["--set=key.existingSecret=mine", "--set", values]);
+        let error = refusal(&["--set=key.existingSecret=mine,expect=3", "--set", values]);
         assert!(error.contains(named), "{values}: {error}");
     }
 }
@@ -313,16 +327,17 @@ fn the_chart_accepts_the_usual_forms_of_values() {
 /// Each run would generate another key. `tests/system/kubernetes/run` covers a real cluster.
 #[test]
 fn without_a_cluster_the_chart_needs_a_key() {
-    for arguments in [&[][..], &["--is-upgrade"]] {
+    let expect = "--set=expect=3";
+    for arguments in [&[expect][..], &[expect, "--is-upgrade"]] {
         assert!(refusal(arguments).contains("set key.existingSecret or key.value"));
     }
     assert_eq!(of_kind(&parse(&render(&[])), "Secret"), None);
 
     let given = format!("--set=key.value={}=", "A".repeat(43));
-    let resources = parse(&succeed(&mut template(&[&given])));
+    let resources = parse(&succeed(&mut template(&[expect, &given])));
     let secret = of_kind(&resources, "Secret").expect("there is a Secret");
     assert_eq!(secret["data"]["keys"], format!("{}QT0=", "QUFB".repeat(14)));
-    let error = refusal(&["--set=key.value=hunter2"]);
+    let error = refusal(&[expect, "--set=key.value=hunter2"]);
     assert!(error.contains("not a key") && !error.contains("hunter2"));
 }
 
@@ -340,6 +355,65 @@ fn settings_with(arguments: &[&str]) -> String {
         .arg("settings")
         .args(flags.filter_map(Value::as_str));
     succeed(settings.env_clear().envs(variables))
+}
+
+fn variable<'a>(resources: &'a [Value], name: &str) -> &'a Value {
+    let found = items(&agent(resources)["env"]).find(|variable| variable["name"] == name);
+    found.unwrap_or(&Value::Null)
+}
+
+#[test]
+fn no_default_lets_two_halves_form_a_cluster_each() {
+    for (kind, replicas, expect) in [
+        ("StatefulSet", 2, "2"),
+        ("StatefulSet", 5, "3"),
+        ("StatefulSet", 6, "4"),
+        ("Deployment", 1, "1"),
+        ("Deployment", 3, "3"),
+        ("Deployment", 5, "4"),
+    ] {
+        let values = format!("--set=kind={kind},replicas={replicas}");
+        let resources = parse(&render(&[&values]));
+        let found = &variable(&resources, "MUSTER_EXPECT")["value"];
+        assert_eq!(found, expect, "{values}");
+    }
+    let error = refusal(&["--set=key.existingSecret=mine"]);
+    assert!(error.contains("needs the value `expect`"), "{error}");
+
+    // Without `optional`, the pods do not start until the operator has chosen the number.
+    let resources = load(&root().join("sidecar/deploy/kubernetes/daemonset.yaml"));
+    let source = json!({ "configMapKeyRef": { "name": "muster-nodes", "key": "expect" } });
+    assert_eq!(variable(&resources, "MUSTER_EXPECT")["valueFrom"], source);
+}
+
+#[test]
+fn the_shipped_files_have_a_key_and_open_only_health_checks_and_metrics() {
+    let compose = root().join("sidecar/deploy/compose/compose.yaml");
+    let shipped = manifests().into_iter().chain([compose]);
+    let shipped = shipped.map(|path| fs::read_to_string(path).expect("it can be read"));
+    let rendered = KINDS.map(|kind| render(&[&format!("--set=kind={kind}")]));
+    for text in shipped.chain(rendered) {
+        let named = variables(&text);
+        for name in ["KEY_FILE", "DATA_DIR", "MONITORING_HTTP", "RESTART_POLICY"] {
+            assert!(named.contains(&format!("MUSTER_{name}")), "{name}: {text}");
+        }
+        for name in ["HTTP", "PLAINTEXT", "DNS", "CONSUL_HTTP"] {
+            assert!(!named.contains(&format!("MUSTER_{name}")), "{name}: {text}");
+        }
+    }
+}
+
+#[test]
+fn the_chart_serves_the_api_where_it_is_asked_to() {
+    for (place, api, monitoring) in [
+        ("loopback", "127.0.0.1", Some("$(HOST_IP)")),
+        ("network", "$(HOST_IP)", None),
+    ] {
+        let resources = parse(&render(&[&format!("--set=httpApi={place}")]));
+        let value = |name| variable(&resources, name)["value"].as_str();
+        assert_eq!(value("MUSTER_HTTP"), Some(api));
+        assert_eq!(value("MUSTER_MONITORING_HTTP"), monitoring);
+    }
 }
 
 #[test]
@@ -546,7 +620,8 @@ fn the_chart_renders_with_the_values_of_each_release() {
     for file in files {
         fs::copy(&file, copy.join("values.yaml")).unwrap();
         for kind in KINDS {
-            let set = format!("--set=kind={kind},key.existingSecret=mine,dns.enabled=true");
+            let set =
+                format!("--set=kind={kind},key.existingSecret=mine,dns.enabled=true,expect=3");
             let words = [
                 "template",
                 "test",

@@ -170,14 +170,17 @@ fn the_unit_lets_the_agent_give_its_socket_to_a_group() {
     assert!(!allowed.contains("setuid"), "the filter must forbid setuid");
 }
 
-/// With `--require`, the agent exits with status 0 after its app does. It must then be restarted,
-/// to wait for the app again.
+/// With `--require`, the agent exits after its app does. It must then be restarted, to wait for the
+/// app again.
 #[test]
-fn an_agent_that_exits_gracefully_is_restarted() {
+fn an_agent_that_exits_gracefully_is_restarted_unless_it_has_left() {
     let shipped = |path| fs::read_to_string(root().join("sidecar/deploy").join(path));
     assert_eq!(unit_setting("Restart"), "always");
     assert_eq!(unit_setting("RestartSec"), "100ms");
-    assert_eq!(unit_setting("RestartPreventExitStatus"), "2 3");
+    assert_eq!(unit_setting("RestartPreventExitStatus"), "0 2 3");
+    let policy = "MUSTER_RESTART_POLICY=on-failure";
+    assert_eq!(unit_setting("Environment"), policy);
+    assert_eq!(unit_setting("SuccessExitStatus"), "75");
     let compose = shipped("compose/compose.yaml").expect("there is a compose file");
     let (_, sidecar) = compose.split_once("x-sidecar:").expect("a sidecar");
     let (sidecar, _) = sidecar.split_once("\n\n").expect("an app after it");

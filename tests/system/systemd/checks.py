@@ -107,6 +107,23 @@ def units(site: Site) -> None:
     site.stop("scheduler")
 
 
+def leave(site: Site) -> None:
+    """Only `muster leave` keeps the agent stopped, even if a unit of the manual restarts."""
+    machine = site.machine
+    machine.run("systemctl start scheduler")
+    machine.until("systemctl status scheduler | grep 'Status: \"serving\"'")
+    machine.run("systemctl kill --kill-whom=main muster")
+    machine.until("systemctl show muster | grep -x NRestarts=1 && muster status --quiet")
+    machine.run("muster leave")
+    machine.until("systemctl show muster | grep -x ActiveState=inactive")
+    machine.run("systemctl restart --no-block scheduler")
+    machine.until("systemctl show scheduler | grep -x 'NRestarts=[1-9].*'")
+    expect(machine.show("muster", "ActiveState"), "inactive", "the state of the agent that has left")
+    machine.run("systemctl stop scheduler && systemctl start muster")
+    machine.until("muster status --quiet")
+    site.stop("muster")
+
+
 def ledgers(site: Site) -> None:
     """The group of the manual deletes the ledger of another member only when its writer is gone."""
     script = f"echo jobs | {MUSTER} ledger put work && exec sleep inf"
@@ -322,7 +339,7 @@ def package(site: Site) -> None:
 
 
 def main() -> int:
-    every: list[Callable[[Site], None]] = [units, ledgers, wrappers, fates, reloads, reboot, package]
+    every: list[Callable[[Site], None]] = [units, leave, ledgers, wrappers, fates, reloads, reboot, package]
     parts = {part.__name__: part for part in every}
     if not set(sys.argv[1:]) <= set(parts):
         log(f"the parts are {', '.join(parts)}")

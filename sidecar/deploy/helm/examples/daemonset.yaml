@@ -6,6 +6,10 @@
 #
 # Replace the Deployment `app` with your own. All traffic is encrypted with the key in this secret:
 #   muster keys generate keys && kubectl create secret generic muster-keys --from-file=keys
+#
+# The agents start once this ConfigMap says how many of them form a cluster. N must be more than half of the nodes, and no
+# more than their total. With less, the nodes can form two clusters.
+#   kubectl create configmap muster-nodes --from-literal=expect=N
 
 kind: DaemonSet
 cluster: nodes
@@ -14,3 +18,6 @@ key: { existingSecret: muster-keys }
 fullnameOverride: muster-nodes
 selectorLabels: { app.kubernetes.io/name: muster-nodes }
 terminationGracePeriodSeconds: 15
+extraEnv:
+  - name: MUSTER_EXPECT
+    valueFrom: { configMapKeyRef: { name: muster-nodes, key: expect } }

@@ -12,7 +12,7 @@ replicas: 3
 cluster: ""
 
 # The number of agents needed to form a new cluster: more than half of them, and no more than their total.
-# 0 derives it from `replicas`. For a DaemonSet, 0 means 3, which is right for three to five nodes.
+# A DaemonSet requires it, or else the variable MUSTER_EXPECT in `extraEnv`. Otherwise, 0 derives it from `replicas`.
 expect: 0
 
 # Keeps the voters of a DaemonSet on the nodes with these labels, such as three to five that no autoscaler removes.
@@ -55,8 +55,9 @@ outageTolerance: ""
 # The containers next to a sidecar may use all names, unless you grant them fewer:
 #   app_rights: ["1000 service:web lock:web-*"]
 # Reserved settings, which are rejected here:
-# - Set through other values: cluster, expect, join, outage_tolerance, dns, dns_domain, dns_ttl.
-# - Set by the chart: name, bind, http, key_file, data_dir, socket, socket_group, app_groups, ephemeral.
+# - Set through other values: cluster, expect, join, outage_tolerance, http, dns, dns_domain, dns_ttl.
+# - Set by the chart: name, bind, monitoring_http, key_file, data_dir, socket, socket_group, app_groups, ephemeral,
+#   restart_policy.
 # - Not supported: config.
 settings:
   log_format: json
@@ -105,6 +106,12 @@ dns:
   # A fixed address for the Service, to which CoreDNS can forward the domain.
   clusterIP: ""
 
+# Where the agents serve the web page and the read-only API, on port 7980 and without authentication.
+# none:     nowhere. The port has only the health checks and the metrics.
+# loopback: on 127.0.0.1, for `kubectl port-forward`. A DaemonSet shares that address with its node.
+# network:  on the address of the pod or node. Anyone who can reach it can read members, tags, lock values and the history.
+httpApi: none
+
 # Each agent serves /metrics on port 7980.
 monitoring:
   # Add the prometheus.io/scrape and prometheus.io/port annotations to the pods.
@@ -120,7 +127,7 @@ monitoring:
   # Labels by which your Prometheus selects PodMonitors and PrometheusRules.
   labels: {}
 
-# Restricts who can read the web page, the API and the metrics on port 7980, which have no authentication.
+# Restricts who can reach port 7980, which has no authentication.
 # It is for a StatefulSet or a Deployment, because a policy does not apply to the host network of a DaemonSet.
 networkPolicy:
   enabled: false

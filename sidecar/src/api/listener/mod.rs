@@ -1,4 +1,4 @@
-//! The API's two listeners, the UNIX socket and the TCP address: who their clients are, what those
+//! The API's listeners, the UNIX socket and the TCP addresses: who their clients are, what those
 //! may do, and the traffic counters.
 
 pub(super) mod admission;
@@ -30,9 +30,6 @@ use crate::connection::Connection;
 /// A listener that the server can accept connections from.
 pub(crate) trait Acceptor {
     type Stream: AsyncRead + AsyncWrite + Unpin + 'static;
-
-    /// The listener's name in metrics and logs.
-    const NAME: ListenerName;
 
     async fn accept(&self) -> io::Result<Self::Stream>;
 
@@ -68,6 +65,8 @@ impl ReadCheck {
 pub(crate) enum ListenerName {
     Socket,
     Http,
+    /// A TCP listener that serves only the health checks and the metrics.
+    Monitoring,
 }
 
 /// The client of a connection.
@@ -92,16 +91,16 @@ pub(crate) struct Traffic {
     pub(crate) slots: OnceCell<Rc<Slots>>,
 }
 
-/// The counters of both listeners.
+/// The counters of all listeners.
 #[derive(Debug, Default)]
 pub(crate) struct ListenerTraffic {
     pub(crate) socket: Traffic,
     pub(crate) http: Traffic,
+    pub(crate) monitoring: Traffic,
 }
 
 impl Acceptor for Listener {
     type Stream = Connection<UnixStream>;
-    const NAME: ListenerName = ListenerName::Socket;
 
     async fn accept(&self) -> io::Result<Connection<UnixStream>> {
         Connection::accept(&self.inner, |listener| Ok(listener.accept()?.0)).await
@@ -118,7 +117,6 @@ impl Acceptor for Listener {
 
 impl Acceptor for HttpListener {
     type Stream = Connection<TcpStream>;
-    const NAME: ListenerName = ListenerName::Http;
 
     async fn accept(&self) -> io::Result<Connection<TcpStream>> {
         let stream = Connection::accept(&self.inner, |listener| Ok(listener.accept()?.0)).await?;
@@ -137,13 +135,18 @@ impl Acceptor for HttpListener {
 }
 
 impl ListenerName {
-    pub(crate) const ALL: [ListenerName; 2] = [ListenerName::Socket, ListenerName::Http];
+    pub(crate) const ALL: [ListenerName; 3] = [
+        ListenerName::Socket,
+        ListenerName::Http,
+        ListenerName::Monitoring,
+    ];
 
     /// The name in metrics and logs.
     pub(crate) fn as_str(self) -> &'static str {
         match self {
             ListenerName::Socket => "socket",
             ListenerName::Http => "http",
+            ListenerName::Monitoring => "monitoring",
         }
     }
 }
@@ -229,7 +232,7 @@ impl Traffic {
 impl ListenerTraffic {
     /// The limits that are nearly reached.
     pub(crate) fn pressures(&self) -> Vec<Pressure> {
-        let slots = [&self.socket, &self.http]
+        let slots = [&self.socket, &self.http, &self.monitoring]
             .into_iter()
             .filter_map(|of| of.slots.get());
         slots.flat_map(|slots| slots.pressures()).collect()
@@ -239,6 +242,7 @@ impl ListenerTraffic {
         match name {
             ListenerName::Socket => &self.socket,
             ListenerName::Http => &self.http,
+            ListenerName::Monitoring => &self.monitoring,
         }
     }
 }

@@ -42,12 +42,13 @@ use self::table::{Endpoint, Route};
 use super::body::ResponseBody;
 use super::listener::slots::Usage;
 use super::listener::{Caller, ListenerName, Traffic};
-use super::problem::Problem;
+use super::problem::{Kind, Problem};
 use super::request::client_clock::ClientClock;
 use super::request::query::parameters;
 use crate::access::Class;
 use crate::agent::{Command, CommandError, Outcome, RunOf};
 use crate::history::Operation;
+use crate::settings::RestartPolicy;
 
 pub(super) use self::handler::Handler;
 #[cfg(test)]
@@ -116,7 +117,7 @@ impl Handler {
             Err(problem) => problem.respond(path).map(ResponseBody::Whole),
         };
         self.traffic().count(response.status());
-        if self.listener == ListenerName::Http {
+        if self.listener != ListenerName::Socket {
             add_browser_protections(response.headers_mut());
         }
         let status = response.status().as_u16();
@@ -132,6 +133,20 @@ impl Handler {
         response
     }
 
+    async fn leave(&self) -> Result<Response<ResponseBody>> {
+        if self.handle.restart_policy() == Some(RestartPolicy::Always) {
+            let name = self.handle.read(|node| node.identity().name);
+            let detail = format!(
+                "this agent would be restarted and join again, because its `restart_policy` is \
+                 `always`; stop its container or remove its pod, and then run `muster remove \
+                 {name}` on another member"
+            );
+            return Err(Problem::new(Kind::NotAllowed, detail));
+        }
+        self.command(Command::Leave).await?;
+        self.status(StatusCode::OK)
+    }
+
     async fn dispatch<B: RequestBody>(
         &self,
         caller: &Caller,
@@ -142,6 +157,13 @@ impl Handler {
         // Only a client with read access learns which paths exist.
         let needed = route.as_ref().map_or(Class::Read, |route| route.class);
         caller.admit(&head, needed, &self.rules())?;
+        if self.listener == ListenerName::Monitoring
+            && !(route.as_ref()).is_ok_and(|route| route.endpoint.is_for_monitoring())
+        {
+            let detail = "this address serves only GET /healthz, /readyz and /metrics; use the \
+                agent's UNIX socket, or the address in its setting `http`";
+            return Err(Problem::new(Kind::NotAllowed, detail));
+        }
         if self.listener == ListenerName::Http
             && let Some(page) = super::ui::serve(&head.method, head.uri.path())
         {
@@ -341,10 +363,7 @@ impl Handler {
                 self.command(Command::Join { seeds }).await?;
                 self.status(StatusCode::ACCEPTED)
             }
-            Endpoint::Leave => {
-                self.command(Command::Leave).await?;
-                self.status(StatusCode::OK)
-            }
+            Endpoint::Leave => self.leave().await,
             Endpoint::Recover => {
                 let wait = agreed::recovery_wait(&query)?;
                 let survivors = self.survivors(&head.headers, body).await?;

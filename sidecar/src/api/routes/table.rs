@@ -74,6 +74,11 @@ pub(crate) enum Endpoint {
 }
 
 impl Endpoint {
+    /// Whether the listener `monitoring_http` serves it.
+    pub(crate) fn is_for_monitoring(self) -> bool {
+        [Endpoint::Healthz, Endpoint::Readyz, Endpoint::Metrics].contains(&self)
+    }
+
     /// The kind of right that a client of the class `App` needs for a request of that class, and
     /// the position of the name among the path parameters.
     pub(crate) fn right(self) -> Option<(RightKind, usize)> {

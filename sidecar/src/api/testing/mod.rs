@@ -283,13 +283,15 @@ impl World {
             http_hosts: http.iter().flat_map(|http| http.hosts.clone()).collect(),
             ..Lists::default()
         }));
+        let monitoring = None;
+        let tcp = super::TcpListeners { http, monitoring };
         let (executor, agent_tasks) = (LocalExecutor::new(), Rc::new(LocalExecutor::new()));
         self.handle.set_executor(&agent_tasks);
         let server = async {
             let stopped = async {
                 let _sent_or_closed = stop.recv().await;
             };
-            run(listener, http, shared, self.bounds, stopped).await;
+            run(listener, tcp, shared, self.bounds, stopped).await;
             std::future::pending().await
         };
         let commands = async { or(self.execute_commands(), self.clean_up_dropped()).await };

@@ -41,18 +41,34 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- end -}}
 {{- end -}}
 
-{{/* The default is the same for three to five replicas, so that scaling among them restarts no pod. */}}
+{{/*
+The value of MUSTER_EXPECT. Empty if `extraEnv` sets that variable. With no more than half of the agents, both sides of a
+partition could form a cluster.
+*/}}
 {{- define "muster.expect" -}}
 {{- $expect := int .Values.expect -}}
 {{- $replicas := int .Values.replicas -}}
-{{- if or (eq .Values.kind "DaemonSet") (eq $replicas 0) -}}
+{{- $isExternal := false -}}
+{{- range .Values.extraEnv -}}
+  {{- $isExternal = or $isExternal (eq (toString .name) "MUSTER_EXPECT") -}}
+{{- end -}}
+{{- if and $isExternal (not $expect) -}}
+{{- else if eq .Values.kind "DaemonSet" -}}
+  {{- $nodes := ternary "the nodes that run the agent" "the nodes that voters.nodeSelector selects" (empty (.Values.voters).nodeSelector) -}}
+  {{- if not $expect -}}
+    {{- fail (printf "a DaemonSet needs the value `expect`, because the chart cannot count its nodes: set it to more than half of %s, and no more than their total. With less, they can form two clusters." $nodes) -}}
+  {{- end -}}
+  {{- $expect -}}
+{{- else if eq $replicas 0 -}}
   {{- $expect | default 3 -}}
 {{- else -}}
   {{- $majority := add1 (div $replicas 2) -}}
   {{- if and $expect (or (lt $expect $majority) (gt $expect $replicas)) -}}
     {{- fail (printf "expect is %d, but with %d replicas it must be from %d to %d" $expect $replicas $majority $replicas) -}}
   {{- end -}}
-  {{- $expect | default (max $majority (min $replicas 3)) -}}
+  {{- /* A Deployment has one more pod during a rollout. The minimum of 3 lets a small workload scale without a restart. */ -}}
+  {{- $pods := ternary (add1 $replicas) $replicas (eq .Values.kind "Deployment") -}}
+  {{- $expect | default (min $replicas (max 3 (add1 (div $pods 2)))) -}}
 {{- end -}}
 {{- end -}}
 

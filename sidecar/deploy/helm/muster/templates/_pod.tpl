@@ -38,19 +38,30 @@
 - name: {{ $ip }}
   valueFrom: { fieldRef: { fieldPath: {{ ternary "status.hostIP" "status.podIP" $perNode }} } }
 - { name: MUSTER_BIND, value: "$({{ $ip }})" }
+{{- if eq (toString .Values.httpApi) "network" }}
 - { name: MUSTER_HTTP, value: "$({{ $ip }})" }
+{{- else }}
+# Only the health checks and the metrics.
+- { name: MUSTER_MONITORING_HTTP, value: "$({{ $ip }})" }
+{{- end }}
+{{- if eq (toString .Values.httpApi) "loopback" }}
+- { name: MUSTER_HTTP, value: 127.0.0.1 }
+{{- end }}
 - { name: MUSTER_JOIN, value: {{ printf "%s:7946" (include "muster.serviceName" .) | prepend (.Values.join | default list) | join "," | quote }} }
 - { name: MUSTER_KEY_FILE, value: /etc/muster/keys }
 {{- if .isOthers }}
 - { name: MUSTER_NON_VOTING, value: "true" }
 {{- else if not (include "muster.nonVoting" .) }}
+{{- with include "muster.expect" . }}
 # The number of agents needed to form a cluster: more than half of them, and no more than their total.
-- { name: MUSTER_EXPECT, value: "{{ include "muster.expect" . }}" }
+- { name: MUSTER_EXPECT, value: "{{ . }}" }
+{{- end }}
 {{- end }}
 {{- if eq .Values.kind "Deployment" }}
 # A pod never returns, so it hands over its vote before it stops, and its death leaves no open problem.
 - { name: MUSTER_EPHEMERAL, value: "true" }
 {{- end }}
+- { name: MUSTER_RESTART_POLICY, value: always }
 - { name: MUSTER_DATA_DIR, value: /var/lib/muster/data }
 {{- with include "muster.id" (list . .Values.fsGroup) }}
 {{- if $perNode }}

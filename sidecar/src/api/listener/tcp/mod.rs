@@ -27,6 +27,15 @@ pub struct HttpListener {
     pub(crate) hosts: Vec<String>,
 }
 
+/// The TCP listeners of an agent.
+#[derive(Debug, Default)]
+pub(crate) struct TcpListeners {
+    /// Serves the web page and all read-only routes.
+    pub(crate) http: Option<HttpListener>,
+    /// Serves only the health checks and the metrics.
+    pub(crate) monitoring: Option<HttpListener>,
+}
+
 /// The TCP address could not be bound. Nothing was changed.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot serve HTTP on {addr}: {error}; choose another address with --http")]

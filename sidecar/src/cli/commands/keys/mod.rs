@@ -57,6 +57,9 @@ enum KeysCommand {
         /// File to create [default: print the key]
         #[arg(value_name = "FILE", value_hint = ValueHint::FilePath)]
         file: Option<PathBuf>,
+        /// Do nothing if the file exists, instead of failing
+        #[arg(long, requires = "file")]
+        if_missing: bool,
     },
     /// List the ids of the keys in the cluster or in a file
     List {
@@ -123,7 +126,11 @@ struct Listed {
 
 pub(crate) fn run(socket: Option<&Path>, args: &KeysArgs) -> Result<(), Failure> {
     match &args.command {
-        KeysCommand::Generate { file } => generate(file.as_ref()),
+        KeysCommand::Generate {
+            file: Some(file),
+            if_missing: true,
+        } if file.is_file() => Ok(()),
+        KeysCommand::Generate { file, .. } => generate(file.as_ref()),
         KeysCommand::List {
             file: Some(file),
             output,
