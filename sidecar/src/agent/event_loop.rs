@@ -86,6 +86,7 @@ pub(crate) struct EventLoop {
     accepting: Task<()>,
     has_new_address: bool,
     _address_watch: Task<()>,
+    _link_watch: Task<()>,
 }
 
 impl EventLoop {
@@ -129,6 +130,10 @@ impl EventLoop {
         Ok(EventLoop {
             has_new_address: false,
             _address_watch: executor.spawn(watch),
+            _link_watch: executor.spawn(super::interfaces::watch_link(
+                handle.clone(),
+                sender.clone(),
+            )),
             handle,
             datagrams: sockets.datagrams,
             received: Batch::new(),
@@ -299,6 +304,7 @@ impl EventLoop {
                 self.log_seeds_and_waits();
             }
             Input::NewAddress => self.has_new_address = self.handle.check_running().is_ok(),
+            Input::Link(is_up) => self.handle.change(|node| node.set_link(is_up, now)),
             Input::Datagrams => self.receive(),
             Input::Request(request) => self.on_request(request, now),
             Input::Job(job) => self.handle.run_job(job, now),

@@ -34,6 +34,8 @@ const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 pub(super) enum Input {
     /// The host has got a better address to advertise.
     NewAddress,
+    /// Whether the host's network link is up.
+    Link(bool),
     /// The core's deadline has passed.
     Timeout,
     /// The UDP socket may be readable.

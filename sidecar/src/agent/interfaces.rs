@@ -1,4 +1,4 @@
-//! The host's addresses, which may appear only after the agent has started.
+//! The host's addresses and its link, which may appear only after the agent has started.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -9,7 +9,7 @@ use smol::Timer;
 use smol::channel::Sender;
 
 use super::input::Input;
-use super::sockets::{own_addresses, own_interfaces, route_to};
+use super::sockets::{is_link_up, own_addresses, own_interfaces, route_to};
 use super::{AgentError, Handle, advertise, blocking, system};
 use crate::settings::{Advertise, Selector, Settings};
 
@@ -56,6 +56,20 @@ async fn wait_for(setting: &str, selector: &Selector) -> Result<IpAddr, AgentErr
         }
         if !std::mem::replace(&mut is_logged, true) {
             tracing::warn!(problem, "waiting-for-address");
+        }
+        Timer::after(POLL_INTERVAL).await;
+    }
+}
+
+/// Reports the state of the link to the loop, until this member has a cluster.
+pub(super) async fn watch_link(handle: Handle, inputs: Sender<Input>) {
+    let ip = handle.read(|node| node.me().addr.ip());
+    let mut was_up = true;
+    while !ip.is_loopback() && handle.read(|node| node.mark().is_none()) {
+        let is_up = is_link_up(ip);
+        if is_up != std::mem::replace(&mut was_up, is_up) {
+            // The loop may have ended.
+            let _ = inputs.send(Input::Link(is_up)).await;
         }
         Timer::after(POLL_INTERVAL).await;
     }

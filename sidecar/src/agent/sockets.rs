@@ -425,6 +425,24 @@ fn mapped(addr: SocketAddr) -> SocketAddr {
     }
 }
 
+/// Whether the interface with this address has a carrier. For an address that is not local, as
+/// behind NAT, any interface but loopback counts.
+pub(crate) fn is_link_up(ip: IpAddr) -> bool {
+    let interfaces = getifaddrs().into_iter().flatten();
+    let addressed: Vec<(IpAddr, InterfaceFlags)> = interfaces
+        .filter_map(|interface| Some((socket_addr(&interface.address?)?.ip(), interface.flags)))
+        .collect();
+    let is_local = addressed.iter().any(|(own, _)| *own == ip);
+    let mut links = addressed
+        .into_iter()
+        .filter(|(own, flags)| match is_local {
+            true => *own == ip,
+            false => !flags.contains(InterfaceFlags::IFF_LOOPBACK),
+        })
+        .peekable();
+    links.peek().is_none() || links.any(|(_, flags)| flags.contains(InterfaceFlags::IFF_RUNNING))
+}
+
 /// The addresses of this host's interfaces that are up, in the order of the interfaces.
 pub(crate) fn own_addresses() -> Vec<IpAddr> {
     own_interfaces().into_iter().map(|(_, ip)| ip).collect()

@@ -11,6 +11,10 @@
 //! hosts. Between hosts that are on the list, they also match if their text is the same, so it does
 //! not matter if one host cannot resolve a name. A member with no seed but itself has a list of
 //! one.
+//!
+//! The hosts of a seed list may also be the reinstalled seeds of a running cluster, which they do
+//! not know. That cluster keeps trying its absent seeds, so a founder first gives it the time to
+//! arrive. Otherwise both clusters would grant the same locks until they merge.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -31,6 +35,7 @@ use crate::wire::CoordinatorMessage;
 /// This node's progress in forming a cluster, or in supporting another founder.
 #[derive(Debug, Default)]
 pub(crate) struct Formation {
+    link: Link,
     /// When this node started looking for others.
     since: Option<Time>,
     /// When it last had its seeds resolved.
@@ -38,6 +43,16 @@ pub(crate) struct Formation {
     asking: Option<GrantRound>,
     /// The founder that this node supports, and until when.
     granted: Option<(Name, Time)>,
+}
+
+/// The state of the host's network link.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Link {
+    /// It has been up since this node started.
+    #[default]
+    Up,
+    Down,
+    UpSince(Time),
 }
 
 /// One round of asking other members for permission to form the cluster.
@@ -105,6 +120,30 @@ const RESOLVE: Duration = Duration::from_secs(3);
 const SWEEP: Duration = Duration::from_secs(2);
 
 impl Formation {
+    pub(crate) fn set_link(&mut self, is_up: bool, now: Time) {
+        self.link = match (self.link, is_up) {
+            (_, false) => Link::Down,
+            (Link::Down, true) => Link::UpSince(now),
+            (link, true) => link,
+        };
+    }
+
+    /// Whether this node forms no cluster until its link is up.
+    pub(crate) fn awaits_link(&self, cx: &NodeState<'_>) -> bool {
+        self.link == Link::Down && may_be_a_lost_seed(cx)
+    }
+
+    /// Whether a running cluster that has this host as a seed would have reached it by now. `since`
+    /// is when this node began to look for one.
+    fn would_have_been_reached(&self, since: Time, cx: &NodeState<'_>) -> bool {
+        match self.link {
+            _ if !may_be_a_lost_seed(cx) => true,
+            Link::Down => false,
+            Link::Up => cx.now.since(since) >= cx.config.founding_wait,
+            Link::UpSince(up) => cx.now.since(since.max(up)) >= cx.config.founding_wait,
+        }
+    }
+
     /// Whether this node knows of no cluster that a new one would compete with.
     pub(crate) fn is_free(
         &self,
@@ -160,7 +199,8 @@ impl Formation {
             cx.emit(Output::ResolveSeeds);
         }
         let round = self.asking.take();
-        if !self.may_found(learner, voter, cx, cx.seeds) {
+        if !self.may_found(learner, voter, cx, cx.seeds) || !self.would_have_been_reached(since, cx)
+        {
             cx.set_timer(Timer::Found, cx.now + CHECK_INTERVAL);
             return None;
         }
@@ -355,8 +395,9 @@ impl Formation {
 
     /// Whether enough time has passed for some member to have formed a cluster.
     pub(crate) fn formation_timed_out(&self, cx: &NodeState<'_>) -> bool {
-        let since = self.since;
-        since.is_some_and(|since| cx.now.since(since) >= 2 * SEARCH + GRANT)
+        self.since.is_some_and(|since| {
+            cx.now.since(since) >= 2 * SEARCH + GRANT && self.would_have_been_reached(since, cx)
+        })
     }
 
     /// Whether this node could form a cluster, but cannot determine how many members that takes.
@@ -385,4 +426,10 @@ impl Formation {
         let founders = self.founders(cx, seeds)?;
         Some(founders.quota.saturating_sub(founders.present.len() + 1))
     }
+}
+
+/// With `expect`, the founders are more than half of all hosts. No other host reaches a loopback
+/// address.
+fn may_be_a_lost_seed(cx: &NodeState<'_>) -> bool {
+    cx.config.expect == 1 && !cx.me.addr.ip().is_loopback()
 }

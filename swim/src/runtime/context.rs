@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use crate::agreement::{self, NodeState, Replica, SeedHosts, Standing, Ticket};
 use crate::base::{Lifecycle, ProtocolSettings, Rng, Role, Seed, StreamId, Time};
@@ -220,6 +221,25 @@ impl<'a> Context<'a> {
         let alive = statements.filter(|held| held.status == Status::Alive);
         let listed = alive.filter(|held| addresses.contains(&held.record.addr));
         listed.map(|held| held.record.addr).collect()
+    }
+
+    /// Whether this instance is in the view.
+    pub(crate) fn is_admitted(&self) -> bool {
+        self.agreed.admitted_instance(&self.me.name) == Some(self.me.instance)
+    }
+
+    /// How often this member looks for hosts that the cluster needs to reach soon. Each voter looks
+    /// every second, and the other members take turns.
+    pub(crate) fn search_interval(&self) -> Duration {
+        const OF_VOTER: Duration = Duration::from_secs(1);
+        /// This many of the non-voters look in each interval of a voter.
+        const SEEKERS: u32 = 8;
+        if self.agreed.votes() {
+            return OF_VOTER;
+        }
+        let present = u32::try_from(self.members.present()).unwrap_or(u32::MAX);
+        let interval = OF_VOTER.saturating_mul(present) / SEEKERS;
+        interval.max(OF_VOTER).min(self.config.reconnect_interval)
     }
 }
 

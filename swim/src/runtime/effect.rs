@@ -184,6 +184,7 @@ pub(crate) enum ToSync {
 pub(crate) enum ToParticipation {
     /// The table has a member that it did not have.
     MemberAdded,
+    ViewChanged,
     /// The pull on a stream to a seed is over.
     Pulled(StreamId, PullEnd),
     /// This node now belongs to the cluster of the member at this address.
@@ -191,7 +192,9 @@ pub(crate) enum ToParticipation {
     /// The member at this address knows a live member with this node's name.
     NameRefused(SocketAddr),
     /// Check that the seeds are still part of the cluster; after a lost quorum, all silent ones.
-    CheckSeeds { retry_silent: bool },
+    CheckSeeds {
+        retry_silent: bool,
+    },
     /// Resolve all seeds again, because DNS may have been out of date.
     ResolveSeeds,
     /// A newer instance of this member's name is said to be at this address.

@@ -370,6 +370,8 @@ fn tokens_increase_across_rapid_restarts_without_storage() {
         for _ in 0..10 {
             let mut launch = Launch::numbered(0);
             launch.keeping = Keeping::Process;
+            // On a network, it would wait for seconds.
+            launch.addr.set_ip([127, 0, 0, 1].into());
             let pid = cluster.launch(launch);
             cluster.run_for(ms(30));
             let lock = cluster.lock(pid, new(None)).expect("a valid request");

@@ -37,6 +37,7 @@ mod outcomes;
 mod partitions;
 mod preformed;
 mod quorum_events;
+mod reinstalled_seeds;
 mod releases;
 mod replay;
 mod retirement;

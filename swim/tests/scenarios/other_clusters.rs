@@ -234,7 +234,7 @@ fn a_single_member_does_not_merge_into_a_cluster_that_uses_its_name() {
     for asks in [true, false] {
         let mut jobs = Jobs::new(1, 3, &ProtocolSettings::default());
         let (alone, other) = (jobs.cluster.launch(namesake(1)), jobs.pids[2]);
-        jobs.run(secs(2));
+        jobs.run(secs(6));
         match asks {
             true => jobs.cluster.join(alone, &[address(2)]),
             false => jobs.cluster.join(other, &[address(11)]),

@@ -7,6 +7,9 @@ use std::time::Duration;
 use muster_swim::sim::{Cluster, Keeping, Launch, Options, Pid};
 use muster_swim::{EventKind, Instance, State, Time};
 
+/// How long a member on a network waits before it forms a cluster without `expect`.
+pub(crate) const FOUNDING_WAIT: Duration = secs(4);
+
 pub(crate) const fn ms(count: u64) -> Duration {
     Duration::from_millis(count)
 }

@@ -76,17 +76,17 @@ fn a_member_without_seeds_becomes_coordinator_of_its_own_cluster() {
     let pid = cluster.launch(Launch::numbered(0));
     let took = must(
         &mut cluster,
-        secs(2),
+        secs(5),
         "the member becomes coordinator",
         Cluster::is_unanimous,
     );
-    assert!(took < ms(200), "{took:?}");
+    assert!(took - FOUNDING_WAIT < ms(200), "{took:?}");
     let agreement = cluster.node(pid).agreement(cluster.clock(pid));
     let began_s = cluster.first_life(pid).0 / 1_000_000;
     let (epoch, view) = (agreement.epoch.0, agreement.view);
     assert_eq!(
         (epoch, view),
-        (began_s + 1, View(2)),
+        (began_s + FOUNDING_WAIT.as_secs() + 1, View(2)),
         "the first epoch is the Unix time"
     );
     assert_eq!(agreement.quorum, Quorum::Held);
@@ -125,7 +125,7 @@ fn members_that_join_are_admitted_in_few_views_and_voters_are_added() {
                 |cluster| cluster.is_unanimous() && voters(cluster, pids[0]) == votes,
             );
             println!("{count}: {took:?}, {:?}", view(&cluster, pids[0]));
-            assert!(took < secs(3));
+            assert!(took < FOUNDING_WAIT + secs(3));
             assert!(view(&cluster, pids[0]) <= View(12));
             for pid in &pids {
                 let lost = event_times(&cluster, *pid, *pid, "quorum-lost", Time::ZERO);

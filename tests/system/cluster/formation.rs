@@ -81,3 +81,36 @@ fn a_seed_may_be_a_name_that_resolves_only_later() {
     cluster.wait_all_see_all();
     cluster.wait_all_agree();
 }
+
+#[test]
+fn the_only_seed_rejoins_after_a_reinstallation_although_its_link_comes_up_late() {
+    let mut options = Options::of(3);
+    options.expect = Some(1);
+    let mut cluster = Cluster::new(options);
+    let seeds = [cluster.address(1, false).to_string()];
+    (1..=3).for_each(|number| cluster.start_with(number, &format!("n{number}"), false, &seeds));
+    cluster.wait_voters(3);
+    let before = cluster.lineages();
+    cluster.network().set_cable(1, false);
+    cluster.host_mut(1).kill();
+    std::fs::remove_dir_all(cluster.host(1).data()).expect("it is there");
+    cluster.start_with(1, "n1", false, &seeds);
+    let waits_for_link = |cluster: &Cluster| {
+        let status = cluster.host(1).status()?.to_string();
+        status
+            .contains("for its network link")
+            .then_some(())
+            .ok_or(status)
+    };
+    cluster.wait(TIMEOUT, "it waits for its link", waits_for_link);
+    cluster.hold(
+        std::time::Duration::from_secs(5),
+        "it forms no cluster",
+        waits_for_link,
+    );
+    cluster.network().set_cable(1, true);
+    cluster.wait_all_agree();
+    assert_eq!(cluster.lineages(), before);
+    let log = cluster.host(1).log_text();
+    assert!(!log.contains("coordinator-changed member=n1"), "{log}");
+}

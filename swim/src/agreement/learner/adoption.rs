@@ -57,7 +57,11 @@ impl Learner {
         } else if self.accepts_unsigned_roster(vote, cx) {
             Adoption::Unverified
         } else {
-            cx.stats.dropped.forged += 1;
+            // A member that does not vote has no signature to send, which is no sign of forgery.
+            match signature {
+                Some(_) => cx.stats.dropped.forged += 1,
+                None => cx.stats.dropped.unexpected += 1,
+            }
             self.ask_voter(cx);
             Adoption::No
         }

@@ -46,6 +46,8 @@ pub(crate) enum Input {
     LookForVoters,
     /// Check whether a cluster can be formed.
     LookForFounders,
+    /// Whether the host's network link is up.
+    Link(bool),
     /// The member table reflects the new view, so this node may take up its role in it.
     FollowView,
     /// A member at this address has shown how far it knows the history.
@@ -153,6 +155,7 @@ impl Replica {
             Input::Needed(name) => self.in_term(|term| term.on_needed(&name, cx)),
             Input::HolderNeeded => self.in_term(|term| term.on_holder_needed(cx)),
             Input::Refuted(name) => self.in_term(|term| term.note_refutation(&name, cx)),
+            Input::Link(is_up) => self.formation.set_link(is_up, cx.now),
             Input::LookForFounders => cx.set_timer(Timer::Found, cx.now),
             Input::FollowView => self.follow(cx),
             Input::PeerView(name, addr, view_header) => {

@@ -12,6 +12,10 @@ const DEFAULT: Duration = Duration::from_secs(2);
 const FAST: Duration = Duration::from_millis(100);
 const WAN: Duration = Duration::from_secs(10);
 
+/// The voters of a running cluster try each absent seed every second, and the resolution of its
+/// link-layer address can take another second.
+const FOUNDING_WAIT: Duration = Duration::from_secs(4);
+
 /// No packet is expected to take longer than this, whatever the tolerance.
 const SLOWEST_ANSWER: Duration = Duration::from_secs(24);
 
@@ -48,6 +52,8 @@ pub struct ProtocolSettings {
     pub(super) own_timing: Option<Timing>,
     /// The protocol version of this release. Only a simulation plays another one.
     pub(crate) release: u8,
+    /// How long a running cluster has to reach a member that would form another.
+    pub(crate) founding_wait: Duration,
 }
 
 impl Default for ProtocolSettings {
@@ -74,6 +80,7 @@ impl From<Config> for ProtocolSettings {
             agreed_lease: Duration::ZERO,
             own_timing: None,
             release: crate::base::limits::PROTOCOL,
+            founding_wait: FOUNDING_WAIT,
         }
     }
 }

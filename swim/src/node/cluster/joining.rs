@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 
+use crate::agreement::Input as ToReplica;
 use crate::base::{Lifecycle, Time};
 use crate::members::Instance;
 use crate::node::Node;
@@ -41,6 +42,22 @@ impl Node {
     pub fn handle_resolved(&mut self, seed: &str, addresses: &[SocketAddr], now: Time) {
         self.enter(now);
         step!(self.participation.handle_resolved(seed, addresses));
+    }
+
+    /// Reports whether the host's network link is up, which is the default. Without `expect`, a
+    /// node on a network forms a cluster only when its link has been up for a few seconds, in which
+    /// a running cluster can reach it.
+    ///
+    /// ```
+    /// # use muster_swim::doctest::*;
+    /// # let mut node = member("anna", "10.0.0.1:7946")?;
+    /// node.set_link(false, Time::ZERO);
+    /// assert_eq!(node.awaits(Time::ZERO), Some(muster_swim::Awaited::Link));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn set_link(&mut self, is_up: bool, now: Time) {
+        self.enter(now);
+        self.send(ToReplica::Link(is_up));
     }
 
     /// The seeds and their status, sorted by name. See the example of [`Node::join`].

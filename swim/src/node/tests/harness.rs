@@ -81,7 +81,9 @@ impl TestNode {
         memory: PersistentState,
     ) -> TestNode {
         let now = Time::from_nanos(1_000_000_000);
-        let node = Node::new(config, identity, memory, 1, now).expect("valid settings");
+        let mut settings = crate::ProtocolSettings::from(config);
+        settings.founding_wait = std::time::Duration::ZERO;
+        let node = Node::with_settings(settings, identity, memory, 1, now).expect("valid settings");
         TestNode {
             node,
             now,

@@ -1,8 +1,6 @@
 //! Attempts to reach lost members, at a constant low rate and until they are retired (design:
 //! Healing).
 
-use std::time::Duration;
-
 use super::probes::Purpose;
 use super::{Detection, Timer};
 use crate::agreement::Quorum;
@@ -10,18 +8,13 @@ use crate::base::Lifecycle;
 use crate::members::{Record, Status};
 use crate::runtime::{Context, ToParticipation};
 
-/// How often a voter without a quorum looks for the other voters. There are few of them, and
-/// nothing is decided until they meet.
-const VOTER_INTERVAL: Duration = Duration::from_secs(1);
-
-/// This many of the non-voters look in each such interval.
-const SEEKERS: u32 = 8;
-
 impl Detection {
     pub(super) fn reconnect(&mut self, cx: &mut Context<'_>) {
         let is_lost = cx.agreed.quorum(&cx.around()) == Quorum::Lost || is_stranded(cx);
+        // Non-voters look too: restarted voters may know nobody else, and their last decision may
+        // have made this member a voter.
         let interval = if is_lost {
-            interval_without_quorum(cx)
+            cx.search_interval()
         } else {
             cx.config.reconnect_interval
         };
@@ -71,20 +64,5 @@ impl Detection {
 /// Whether the only member that this node has met went away before it was admitted. Nobody else
 /// knows of it, so it must not wait until its sign of the quorum has aged.
 pub(super) fn is_stranded(cx: &Context<'_>) -> bool {
-    cx.members.present() == 1
-        && cx.agreed.admitted_instance(&cx.me.name) != Some(cx.me.instance)
-        && cx.agreed.quorum(&cx.around()) == Quorum::Held
-}
-
-/// Non-voters look too: restarted voters may know nobody else, and their last decision may have
-/// made this member a voter.
-fn interval_without_quorum(cx: &Context<'_>) -> Duration {
-    if cx.agreed.votes() {
-        return VOTER_INTERVAL;
-    }
-    let present = u32::try_from(cx.members.present()).unwrap_or(u32::MAX);
-    let interval = VOTER_INTERVAL.saturating_mul(present) / SEEKERS;
-    interval
-        .max(VOTER_INTERVAL)
-        .min(cx.config.reconnect_interval)
+    cx.members.present() == 1 && !cx.is_admitted() && cx.agreed.quorum(&cx.around()) == Quorum::Held
 }

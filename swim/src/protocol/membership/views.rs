@@ -97,6 +97,7 @@ impl Membership {
         self.plan_trim(cx.now);
         cx.emit(ToReplica::FollowView);
         cx.emit(ToSync::ViewChanged);
+        cx.emit(ToParticipation::ViewChanged);
     }
 
     /// A coordinator whose record has not arrived is reported when it does. This node reports its

@@ -33,6 +33,8 @@ pub enum Awaited {
     SameSeeds,
     /// The `expect` setting, because one of the seeds resolves to several hosts.
     Expected,
+    /// The host's network link, over which a running cluster could reach this member.
+    Link,
     /// These unreachable voters, without which there is no quorum.
     Voters(Vec<Name>),
     /// Its own name, which a live member at this address is using.
@@ -62,6 +64,10 @@ impl fmt::Display for Awaited {
             Awaited::Expected => formatter.write_str(
                 "for --expect: a seed resolves to several hosts, so the cluster size is unknown. \
                  Start all members with --expect set to their number",
+            ),
+            Awaited::Link => formatter.write_str(
+                "for its network link: it forms no cluster until a running one could have reached \
+                 it. Bring the link up, or bind to a loopback address",
             ),
             Awaited::Name(holder) => {
                 write!(
@@ -105,6 +111,7 @@ impl Participation {
         let silent: Vec<String> = self.seeds.silent().map(str::to_owned).collect();
         let (formation, voter) = (agreed.formation(), agreed.voter());
         match formation.founders_missing(agreed, voter, around, &self.seeds) {
+            Some(0) if formation.awaits_link(around) => Some(Awaited::Link),
             Some(0) => formation
                 .formation_timed_out(around)
                 .then_some(Awaited::SameSeeds),

@@ -43,6 +43,17 @@ pub(super) enum Outcome {
     Failed(SeedError),
 }
 
+impl Outcome {
+    /// Whether an agent runs there, which would give the same answer again.
+    fn is_answer(&self) -> bool {
+        use SeedError::{Earlier, OtherCluster, OtherKey};
+        matches!(
+            self,
+            Outcome::Joined | Outcome::Myself | Outcome::Failed(OtherCluster | OtherKey | Earlier)
+        )
+    }
+}
+
 impl Participation {
     /// Adds all seeds or none, and tries them.
     pub(crate) fn join(&mut self, seeds: &[String], cx: &mut Context<'_>) -> Result<(), SeedError> {
@@ -63,6 +74,9 @@ impl Participation {
             let known = self.seeds.known.entry(seed.clone()).or_default();
             (known.joined, known.own, known.remembered, known.failures) = (false, false, false, 0);
             self.resolve(seed, cx);
+        }
+        if cx.is_admitted() {
+            self.plan_search_for_seeds(cx);
         }
         Ok(())
     }
@@ -356,11 +370,19 @@ impl Participation {
         self.attempts.values().any(|attempt| attempt.seed == seed)
     }
 
+    pub(super) fn is_answering(&self, seed: &str) -> bool {
+        let mut attempts = self.attempts.values();
+        attempts.any(|attempt| attempt.seed == seed && attempt.was_ready)
+    }
+
     fn on_outcome(&mut self, seed: &str, outcome: Outcome, cx: &mut Context<'_>) {
         let is_trying = self.is_trying(seed);
         let Some(known) = self.seeds.known.get_mut(seed) else {
             return;
         };
+        if outcome.is_answer() {
+            known.answered_in = Some(cx.agreed.view());
+        }
         let timer = Timer::Seed(seed.to_owned());
         match outcome {
             Outcome::Joined => {

@@ -1,5 +1,6 @@
 //! How this member joins the cluster, keeps its name, and leaves.
 
+mod absent_seeds;
 mod awaited;
 mod departure;
 mod joining;
@@ -26,6 +27,8 @@ enum Timer {
     Seed(String),
     /// More addresses of a seed are tried.
     SeedAddresses(String),
+    /// The seeds without a live member are tried.
+    AbsentSeeds,
     /// The next step of the departure.
     Leave,
     /// The other process with this name has had time to answer, or is checked again.
@@ -105,6 +108,7 @@ impl Participation {
                 self.approach(addr, cx);
             }
             ToParticipation::CheckSeeds { retry_silent } => self.check_seeds(retry_silent, cx),
+            ToParticipation::ViewChanged => self.plan_search_for_seeds(cx),
             ToParticipation::ResolveSeeds => {
                 for (seed, _) in self.seeds.named() {
                     cx.act(Action::Resolve { seed: seed.clone() });
@@ -170,7 +174,7 @@ impl Participation {
 
     pub(crate) fn next_timer(&self) -> Option<Deadline> {
         Deadline::of(&self.timers, |timer| match timer {
-            Timer::Seed(_) | Timer::SeedAddresses(_) => "seed",
+            Timer::Seed(_) | Timer::SeedAddresses(_) | Timer::AbsentSeeds => "seed",
             Timer::Leave => "leave",
             Timer::Namesake => "namesake",
         })
@@ -180,6 +184,7 @@ impl Participation {
         match self.timers.take_due(cx.now) {
             Some(Timer::Seed(seed)) => self.on_seed_timeout(&seed, cx),
             Some(Timer::SeedAddresses(seed)) => self.try_more_addresses(&seed, cx),
+            Some(Timer::AbsentSeeds) => self.try_absent_seeds(cx),
             Some(Timer::Leave) => self.on_leave_timeout(cx),
             Some(Timer::Namesake) => self.on_namesake_timeout(cx),
             None => {}

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use crate::agreement::{Listing, SeedHosts};
 use crate::base::{Time, limits};
+use crate::history::View;
 use crate::wire::Refusal;
 
 /// A seed and its status.
@@ -119,6 +120,8 @@ pub(super) struct Seed {
     pub(super) host: Option<SocketAddr>,
     pub(super) listing: Listing,
     pub(super) resolved: Time,
+    /// The view at its last answer. A seed behind a load balancer is at no member's address.
+    pub(super) answered_in: Option<View>,
     /// The addresses that are tried next, unless the node has joined by then.
     pub(super) untried: Vec<SocketAddr>,
     pub(super) failures: u32,

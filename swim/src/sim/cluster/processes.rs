@@ -174,6 +174,12 @@ impl Cluster {
         self.launch(launch)
     }
 
+    /// Takes the network link of a process's host down or up, which the process notices.
+    pub fn set_link(&mut self, pid: Pid, is_up: bool) {
+        self.set_silent(&[pid], !is_up);
+        self.command(pid, |node, now| node.set_link(is_up, now));
+    }
+
     /// The instance that a process started as. Older instances belong to earlier processes.
     pub fn first_life(&self, pid: Pid) -> Instance {
         self.process(pid).first_life

@@ -39,6 +39,7 @@ fn tokens_increase_after_a_merge_and_held_locks_stay_held() {
         let waits = cluster.lock(pids[4], other).expect("it is valid");
 
         let alone = cluster.launch(Launch::numbered(20));
+        assert_eq!(read_for(&mut cluster, &pids[3..4], 5_000), []);
         let before = token(&mut cluster, alone);
         let addr = cluster.launched(pids[1]).addr.to_string();
         cluster.join(alone, &[addr]);

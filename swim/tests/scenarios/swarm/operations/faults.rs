@@ -1,9 +1,10 @@
 //! The faults, each with the harms that the manual allows for it.
 
-use muster_swim::sim::Pid;
+use muster_swim::sim::{Dice, Pid};
 
 use super::Run;
 use super::harms::Harm;
+use crate::other_clusters::lineage;
 use crate::support::*;
 
 /// A fault during which the operator works.
@@ -165,6 +166,43 @@ impl Run {
             }
             _ => self.outage(),
         }
+        self.settle();
+    }
+
+    /// A seed returns with an empty disk, and with no seed but itself. Its link may come up late.
+    pub(super) fn reinstall_a_seed(&mut self, dice: &mut Dice) {
+        let at = self.running()[0];
+        let address = self.hosts[at].launch.addr.to_string();
+        let mut others = self.running().into_iter().skip(1);
+        let is_seed = |other: &usize| {
+            let launch = self.cluster.launched(self.hosts[*other].pid);
+            launch.seeds.contains(&address)
+        };
+        let Some(other) = others.find(is_seed) else {
+            return;
+        };
+        if self.able().len() < 4 || !dice.chance(0.5) {
+            return;
+        }
+        self.power_off(at);
+        self.cluster.wipe_disk(self.hosts[at].pid);
+        self.settle();
+        self.log(format_args!("reinstall the seed {at}"));
+        let seeds = std::mem::replace(&mut self.hosts[at].launch.seeds, vec![address]);
+        self.upgrade_if_last(at);
+        self.start(at);
+        self.hosts[at].launch.seeds = seeds;
+        let pid = self.hosts[at].pid;
+        if dice.chance(0.5) {
+            self.cluster.set_link(pid, false);
+            self.run(secs(10));
+            self.cluster.set_link(pid, true);
+        }
+        self.within(secs(10), "it has a cluster", |run| {
+            run.cluster.node(pid).mark().is_some()
+        });
+        let running = lineage(&self.cluster, self.hosts[other].pid);
+        assert_eq!(lineage(&self.cluster, pid), running, "a second cluster");
         self.settle();
     }
 

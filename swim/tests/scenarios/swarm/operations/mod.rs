@@ -89,6 +89,9 @@ fn run_with(seed: u64, mut steering: Option<Dice>) {
         }
         run.end_lasting_fault(fault);
     }
+    if steering.is_some() {
+        run.reinstall_a_seed(&mut Dice::of_topic(seed, "reinstalled seed"));
+    }
     match steering.is_some_and(|mut dice| dice.chance(0.3)) {
         true => run.restart_together_after_a_failure(),
         false => run.restart_beside_a_silent_host(),

@@ -97,7 +97,7 @@ impl Run {
             pids.push(pid);
         }
         self.cluster.separate(&ours, &pids);
-        self.run(secs(8));
+        self.run(secs(12));
         self.cluster.network().heal();
         for (number, pid) in (0..).zip(&pids) {
             let lock = self

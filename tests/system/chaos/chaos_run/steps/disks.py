@@ -42,7 +42,7 @@ def fill_disks(scene: Scene, victims: Victims) -> None:
 
 
 def reinstall_alone(scene: Scene, victims: Victims) -> None:
-    """The host has no seeds, and its network comes up late. So it forms a cluster, which must then merge."""
+    """The host has no seeds, and is behind a partition at first. So it forms a cluster, which must then merge."""
     (victim,) = victims
     with scene.disturbing("reinstall", victims):
         victim.power_off()
@@ -59,6 +59,25 @@ def reinstall_alone(scene: Scene, victims: Victims) -> None:
         scene.await_whole()
         # Its holders may use their leases to the end.
         pause(victim.settings.timing.longest_lock_lease)
+
+
+def reinstall_seed(scene: Scene, victims: Victims) -> None:
+    """A seed of the others returns without seeds of its own. They reach it before it forms a cluster."""
+    (victim,) = victims
+    with scene.disturbing("power-off", victims):
+        victim.power_off()
+        victim.wipe_disk()
+        scene.hold()
+        victim.host.connect()
+        victim.start_agent(has_seeds=False)
+        victim.start_programs()
+        scene.await_whole()
+
+
+def seed_of_the_others(scene: Scene) -> Victims:
+    """Requires a host that could form a cluster, and that all others have as a seed."""
+    hosts = able_to_form_a_cluster(scene)
+    return [machine for machine in hosts if all(machine.host.address in other.seeds for other in scene.others(hosts))]
 
 
 def able_to_form_a_cluster(scene: Scene) -> Victims:
@@ -123,6 +142,7 @@ STEPS = {
     "stall-disk": Step(stall_disks, up_to(MOST_MEMBERS), is_background=True),
     "fill-disk": Step(fill_disks, up_to(2, spare=1)),
     "reinstall-alone": Step(reinstall_alone, able_to_form_a_cluster, voids=("one cluster", "copies")),
+    "reinstall-seed": Step(reinstall_seed, seed_of_the_others, voids=("copies",)),
     "restore-snapshots": Step(restore_snapshots, everyone, voids=("verdicts",)),
     "recover-twice": Step(recover_twice, two_voters, voids=("verdicts", "copies")),
 }
