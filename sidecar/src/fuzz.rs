@@ -184,7 +184,8 @@ pub fn key_file(input: &[u8]) {
         Err(
             error @ (KeyFileError::Unreadable { .. }
             | KeyFileError::NoFile { .. }
-            | KeyFileError::Open { .. }),
+            | KeyFileError::Open { .. }
+            | KeyFileError::Random(_)),
         ) => {
             let is_text = std::str::from_utf8(input).is_ok();
             assert!(!is_text, "valid UTF-8 is readable: {error}");

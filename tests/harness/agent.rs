@@ -61,7 +61,7 @@ impl Agent {
         command.arg(format!("--exit-with-parent={}", process::id()));
         command.arg("--socket").arg(&socket);
         // Disable the default data directory, so that only `--data-dir` persists state.
-        command.env("STATE_DIRECTORY", "/dev/null");
+        command.env("MUSTER_DATA_DIR", "none");
         Agent {
             running: Running::spawn(&mut command),
             socket,

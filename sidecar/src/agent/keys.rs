@@ -7,6 +7,7 @@
 //! start with `#` are comments, except for `# generation N`, which counts the changes.
 
 pub(super) mod file;
+pub(super) mod of_user;
 #[cfg(test)]
 mod tests;
 
@@ -85,6 +86,9 @@ pub enum KeyFileError {
         /// The line number, from 1.
         line: usize,
     },
+    /// The system's random number generator failed.
+    #[error("cannot generate a key: {0}")]
+    Random(io::Error),
     /// A key is followed by unexpected text.
     #[error(
         "{path}:{line}: a key may be followed only by `new`, `private` or `until=SECONDS` (a Unix time)"
@@ -243,7 +247,7 @@ pub(crate) fn render(ring: &Keyring, clock: &Clock) -> Zeroizing<String> {
 /// The result of loading the key file.
 #[derive(Debug)]
 pub(super) struct LoadedKeys {
-    /// None without a key file.
+    /// None if all traffic is plaintext.
     pub(super) ring: Option<Keyring>,
     /// The file's revision: a count of the external changes that the agent has seen.
     pub(super) revision: u64,

@@ -37,7 +37,7 @@ mod user_names;
 
 use std::io;
 use std::net::SocketAddr;
-use std::path::{self, Path, PathBuf};
+use std::path::{self, Path};
 use std::time::{Duration, Instant, SystemTime};
 
 use muster_swim::{
@@ -83,7 +83,7 @@ pub use crate::{
 };
 
 use crate::log::LogError;
-use crate::settings::Settings;
+use crate::settings::{DataDir, Settings, usual_data_directories};
 pub(crate) use event_loop::EventLoop;
 use key_manager::KeyFileManager;
 pub(crate) use process::Signal;
@@ -215,13 +215,10 @@ pub(crate) async fn load_keys(
     settings: &Settings,
     clock: &Clock,
 ) -> Result<(KeyFileManager, Option<Keyring>), KeyFileError> {
-    let (path, clock, mut key_manager) = (
-        settings.key_file.clone(),
-        clock.clone(),
-        KeyFileManager::default(),
-    );
+    let (settings, clock, mut key_manager) =
+        (settings.clone(), clock.clone(), KeyFileManager::default());
     blocking::run(move || {
-        let taken = key_manager.load(path.as_deref(), &clock)?;
+        let taken = key_manager.load_for(&settings, &clock)?;
         Ok((key_manager, taken.ring))
     })
     .await
@@ -288,14 +285,15 @@ fn fill_random(bytes: &mut [u8]) -> io::Result<()> {
     Ok(())
 }
 
-/// Loads this member's persistent state, and opens its store if it has one. `default_dirs` are the
-/// default directories, used if `data_dir` is not set.
-/// The member keeps its stored name if its host name has only gained or lost the domain.
+/// Loads this member's persistent state, and opens its store if it has one. Without
+/// `has_default`, it has one only if `data_dir` names it. The member keeps its stored name if its
+/// host name has only gained or lost the domain.
 pub(crate) fn open_storage(
     settings: &mut Settings,
-    default_dirs: Option<[PathBuf; 2]>,
+    has_default: bool,
 ) -> Result<(PersistentState, Option<Store>), MemoryError> {
-    let data_dir = settings.data_dir.clone();
+    let (data_dir, may_vote) = (settings.data_dir.clone(), !settings.non_voting);
+    let default_dirs = usual_data_directories(&settings.name);
     let mut open = |dir: &std::path::Path| {
         let opened = Store::open(dir, &settings.cluster, &settings.name);
         if let Err(MemoryError::OfAnother {
@@ -310,10 +308,10 @@ pub(crate) fn open_storage(
         }
         opened
     };
-    let opened = match (data_dir, default_dirs) {
-        (Some(dir), _) => Some(open(&dir)?),
-        (None, Some(default_dirs)) => Store::open_default(&default_dirs, open)?,
-        (None, None) => None,
+    let opened = match data_dir {
+        DataDir::At(dir) => Some(open(&dir)?),
+        DataDir::Default if has_default => Store::open_default(default_dirs, may_vote, open)?,
+        DataDir::Default | DataDir::None => None,
     };
     let (store, mut memory) = match opened {
         Some((store, memory)) => {

@@ -660,10 +660,11 @@ fn keys_refused(refusal: &KeyRefusal) -> Problem {
     let (kind, advice) = match refusal {
         KeyRefusal::NoKeys => (
             Kind::NoKeys,
-            ". To enable encryption without a restart, give every member the same --key-file and \
-             `plaintext = \"send\"`, then change that to `accept`, and then remove `plaintext`. \
-             Reload all members after each step",
+            ". Give every member the same --key-file. If they run with `plaintext = \"send\"`, then \
+             change that to `accept`, and then remove `plaintext`. Reload all members after each \
+             step",
         ),
+        KeyRefusal::NotJoined => (Kind::NoCoordinator, ""),
         KeyRefusal::Busy => (Kind::KeysBusy, ""),
         KeyRefusal::NotKept => (Kind::KeysNotKept, ""),
         KeyRefusal::Lacking(_) => (Kind::KeyLacking, ""),

@@ -177,12 +177,10 @@ async fn run_instance(
     // A standalone agent on a network gets a default data directory. On loopback or when embedded,
     // it has one only if that is configured.
     let has_default_data_dir = log.is_some() && !sockets.addr.ip().is_loopback();
-    let default_dirs =
-        has_default_data_dir.then(|| settings::usual_data_directories(&settings.name));
     let (memory, store) = {
         let _slow =
             report::warn_if_slow("the data directory is not responding; its disk may be hung");
-        agent::open_storage(&mut settings, default_dirs.flatten()).map_err(AgentError::from)?
+        agent::open_storage(&mut settings, has_default_data_dir).map_err(AgentError::from)?
     };
     for doubt in settings.doubts() {
         tracing::warn!(doubt, "doubtful-settings");

@@ -383,7 +383,8 @@ fn the_port_is_closed_when_the_event_loop_returns() {
         let (addr, clock) = (sockets.addr, Clock::start());
         let identity = agent::identify(&settings, addr).await.expect("an address");
         let (keys, _) = agent::load_keys(&settings, &clock).await.expect("no keys");
-        let (memory, store) = agent::open_storage(&mut settings.clone(), None).expect("no storage");
+        let (memory, store) =
+            agent::open_storage(&mut settings.clone(), false).expect("no storage");
         let seed = agent::generate_seed().expect("random numbers");
         let node = Node::with_settings(settings.protocol(), identity, memory, seed, clock.now());
         let events = Rc::new(EventLog::new(1, settings.event_buffer).into());

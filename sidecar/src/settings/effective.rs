@@ -97,7 +97,7 @@ impl Settings {
             "tags" => return Some(toml::Table::new().into()),
             "key_file" => path(self.key_file.as_ref()?),
             "plaintext" => super::values::plaintext_name(self.plaintext?).to_owned(),
-            "data_dir" => path(self.data_dir.as_ref()?),
+            "data_dir" => self.data_dir.text()?,
             "require" => self.require.clone()?,
             "socket" => path(self.socket.as_ref()?),
             "socket_group" => self.access.group.clone()?,

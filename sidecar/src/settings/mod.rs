@@ -62,6 +62,7 @@ pub(crate) use protocol::{merge_protocol, protocol_of_file, protocol_of_flags};
 pub(crate) use restart_policy::RestartPolicy;
 pub(crate) use services::ServiceFiles;
 pub(crate) use socket::temporary_root;
+pub(crate) use state::DataDir;
 pub(crate) use synonyms::equivalent;
 pub(crate) use tolerance::undercut;
 pub(crate) use values::{human, is_secret, key_grace, nearest, seed, tidy_range};
@@ -97,8 +98,8 @@ pub struct Settings {
     pub plaintext: Option<Plaintext>,
     /// The tags that this member starts with.
     pub tags: Tags,
-    /// The directory for this member's persistent state, or `None` if it is not set.
-    pub data_dir: Option<PathBuf>,
+    /// The directory for this member's persistent state.
+    pub(crate) data_dir: DataDir,
     /// Whether this member never votes.
     pub non_voting: bool,
     /// An app that must be attached for this member to be in the cluster.
@@ -401,7 +402,7 @@ impl Settings {
             ephemeral: false,
             plaintext: None,
             tags: Tags::default(),
-            data_dir: None,
+            data_dir: DataDir::Default,
             non_voting: false,
             require: None,
             socket: None,

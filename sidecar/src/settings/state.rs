@@ -1,10 +1,39 @@
-//! The default locations of the data directory.
+//! The setting `data_dir`, and the default locations of that directory.
 
 use std::env;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use muster_swim::Name;
+
+/// The value of the setting `data_dir`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum DataDir {
+    Default,
+    /// The operator wants the member to keep nothing over a restart.
+    None,
+    At(PathBuf),
+}
+
+impl DataDir {
+    const NONE: &str = "none";
+
+    pub(super) fn parse(text: &str) -> Option<DataDir> {
+        match text {
+            DataDir::NONE => Some(DataDir::None),
+            path => super::values::directory(path).map(DataDir::At),
+        }
+    }
+
+    /// The value as it is written, unless it is the default.
+    pub(super) fn text(&self) -> Option<String> {
+        match self {
+            DataDir::Default => None,
+            DataDir::None => Some(DataDir::NONE.to_owned()),
+            DataDir::At(path) => Some(path.display().to_string()),
+        }
+    }
+}
 
 /// The default data directory, and the fallback for when another member on this machine uses the
 /// first. Returns `None` if there is no state directory.

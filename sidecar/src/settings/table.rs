@@ -3,7 +3,7 @@
 use muster_swim::{App, Name, ProtocolSettings, limits};
 
 use super::synonyms::{SYNONYMS, equivalent};
-use super::{AnyPreset, LogFormat, Settings, values};
+use super::{AnyPreset, DataDir, LogFormat, Settings, values};
 
 const NAME: &str = "1 to 128 bytes of printable characters, without leading or trailing space";
 
@@ -169,12 +169,13 @@ pub static TABLE: &[Setting] = &[
     Setting {
         name: "key_file",
         doc: "File with the cluster's keys, one per line; the first key encrypts. Without it, the \
-            agent binds only to loopback unless plaintext is set",
+            agent binds only to loopback and admits only agents of the same user, unless plaintext \
+            is set",
         value_name: "PATH",
         form: Form::Text,
         allowed: Allowed::Words("the path of a file that other users cannot read"),
         take: |s, text| put(&mut s.key_file, values::directory(text).map(Some)),
-        show: |_| "none, so traffic is not encrypted".to_owned(),
+        show: |_| "none".to_owned(),
     },
     Setting {
         name: "key_grace",
@@ -194,16 +195,17 @@ pub static TABLE: &[Setting] = &[
         form: Form::Choice,
         allowed: Allowed::Words("send, accept or refuse"),
         take: |s, text| put(&mut s.plaintext, values::plaintext(text).map(Some)),
-        show: |_| "refuse if there is a key, otherwise send".to_owned(),
+        show: |_| "refuse".to_owned(),
     },
     Setting {
         name: "data_dir",
         doc: "Directory in which this member stores its cluster's identity and its votes. An \
-            agent on loopback has none by default, and counts as a new voter after each start",
+            agent on loopback has none by default. Without one, it counts as a new voter after each \
+            start",
         value_name: "DIR",
         form: Form::Text,
-        allowed: Allowed::Words("a path, which is created if it does not exist"),
-        take: |s, text| put(&mut s.data_dir, values::directory(text).map(Some)),
+        allowed: Allowed::Words("a path, which is created if it does not exist, or none"),
+        take: |s, text| put(&mut s.data_dir, DataDir::parse(text)),
         show: |_| {
             "data/ under $STATE_DIRECTORY, /var/lib/muster or ~/.local/state/muster".to_owned()
         },

@@ -116,10 +116,7 @@ note = "a=b, c"
     assert_eq!(settings.event_buffer, 1000);
     assert_eq!(settings.log_level, LevelFilter::DEBUG);
     assert_eq!(settings.log_format, LogFormat::Json);
-    assert_eq!(
-        settings.data_dir.as_deref(),
-        Some(Path::new("/var/lib/muster"))
-    );
+    assert_eq!(settings.data_dir, DataDir::At("/var/lib/muster".into()));
     assert!(!settings.non_voting);
     assert_eq!(settings.require.as_deref(), Some("web"));
     let expected = Config {

@@ -251,3 +251,19 @@ fn a_user_of_a_directory_service_keeps_its_access_in_an_outage_and_loses_it_when
         attempt().contains("allow_users").then_some(())
     });
 }
+
+#[test]
+fn an_agent_of_another_user_cannot_join_one_without_a_key_file() {
+    let dir = TestDir::new();
+    let own = start(&dir, "n1", &[]);
+    fs::set_permissions(dir.path(), Permissions::from_mode(0o777)).expect("the test owns it");
+    let mut command = Command::new("setpriv");
+    command.args([format!("--reuid={NOBODY}"), format!("--regid={NOBODY}")]);
+    command.arg("--clear-groups").arg(muster_binary());
+    command.args(["agent", "--name=other", "--bind=127.0.0.1:0"]);
+    command.args(["--join", &own.status_field("addr")]);
+    let other = Running::start(command.args(["--socket", &dir.join("other.sock")]));
+    let is_refused = || other.log().contains("uses a different key").then_some(());
+    wait_for("the refusal", || other.log(), is_refused);
+    assert_eq!(own.status()["members"]["alive"], 1);
+}

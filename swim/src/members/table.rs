@@ -358,7 +358,10 @@ impl Table {
         if old_rank.instance != new_rank.instance {
             (member.round_trip, member.end) = (RoundTrip::default(), None);
         }
-        if member.statement.state() != statement.state() || old_rank.instance != new_rank.instance {
+        // The retirement of a dead instance changes its status, but not the time of its death.
+        let had_ended = member.end.is_some() && !old_rank.status.is_present();
+        let is_new_state = member.statement.state() != statement.state() && !had_ended;
+        if is_new_state || old_rank.instance != new_rank.instance {
             member.since = now;
             member.lost_before_s = 0;
         }

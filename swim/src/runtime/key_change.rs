@@ -120,8 +120,14 @@ pub enum KeyRefusal {
     #[error(transparent)]
     Key(#[from] KeyError),
     /// This member has no key.
-    #[error("this member has no key to change: its traffic is not encrypted")]
+    #[error("this member has no key file, so it has no key to change")]
     NoKeys,
+    /// This member is not in the view, so it may not know the other members.
+    #[error(
+        "this member has not joined its cluster, so the other members would miss the change. \
+         Nothing was changed; try again when `muster status` shows it ready, or use another member"
+    )]
+    NotJoined,
     /// Another change is in progress on this member.
     #[error("another key change is in progress on this member: try again when it has finished")]
     Busy,

@@ -415,6 +415,7 @@ fn a_member_that_rotated_its_key_alone_joins_and_spreads_it() {
         let mut cluster = Cluster::new(seed, options());
         let launch = |at: usize| Launch::numbered(at).keys(ring(&[1]), Plaintext::Refuse);
         let alone = cluster.launch(launch(1));
+        must(&mut cluster, secs(5), "it forms", Cluster::is_unanimous);
         rotate(&mut cluster, alone);
         let first = cluster.launch(launch(2));
         let seed_addr = cluster.launched(first).addr;
@@ -752,5 +753,27 @@ fn a_member_that_joined_after_a_retirement_keeps_no_key_for_the_retired_one() {
         let ticket = cluster.retire_key(later, key(1).id(), HOUR);
         assert_eq!(report(&mut cluster, later, ticket).refused, None);
         assert_eq!(have_key(&cluster, 1), 0);
+    }
+}
+
+#[test]
+fn an_agent_that_has_not_rejoined_changes_no_key() {
+    for keeps_disk in [true, false] {
+        let (mut cluster, pids) = encrypted(1, 5);
+        cluster.crash_host(pids[4]);
+        if !keeps_disk {
+            cluster.wipe_disk(pids[4]);
+        }
+        let late = cluster.restart(pids[4]);
+        cluster.set_link(late, false);
+        cluster.run_for(secs(1));
+        let refused = change(&mut cluster, late, KeyChange::Add(key(2))).refused;
+        assert_eq!(refused, Some(KeyRefusal::NotJoined));
+        cluster.set_link(late, true);
+        must(&mut cluster, secs(60), "it is admitted", |cluster| {
+            cluster.node(late).me().verdict == Some(muster_swim::Verdict::Up)
+        });
+        let refused = change(&mut cluster, late, KeyChange::Add(key(2))).refused;
+        assert_eq!(refused, None);
     }
 }

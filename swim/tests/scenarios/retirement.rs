@@ -137,3 +137,24 @@ fn voters_that_stop_in_turns_exit_promptly() {
         must(&mut cluster, secs(2), "all exit", have_exited);
     }
 }
+
+#[test]
+fn a_retirement_keeps_the_time_of_death() {
+    let (mut cluster, servers, workers) = with_workers(1, ProtocolSettings::default());
+    cluster.crash_host(workers[0]);
+    cluster.run_for(secs(20));
+    let name = cluster.launched(workers[0]).name.clone();
+    let times = |cluster: &Cluster| -> Vec<_> {
+        let member = |pid: &Pid| cluster.node(*pid).member(name.as_str());
+        servers
+            .iter()
+            .filter_map(member)
+            .map(|member| (member.state, member.since))
+            .collect()
+    };
+    let before = times(&cluster);
+    cluster.remove(servers[0], name.as_str(), false);
+    cluster.run_for(secs(5));
+    assert!(!is_missing(&cluster, servers[1], workers[0]));
+    assert_eq!(times(&cluster), before);
+}

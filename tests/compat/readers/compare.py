@@ -49,7 +49,7 @@ def read(agent: Agent, listed: list[str]) -> None:
 
 
 def main() -> None:
-    with loopback(Agent, "--log-level=error") as cluster:
+    with loopback(Agent, "--log-level=error", "--plaintext=send") as cluster:
         old = cluster.start("old", binary=EARLIER)
         owner = cluster.start("owner", "--consul-http=127.0.0.1:8500", "--consul-write-from=127.0.0.0/8")
         eventually(lambda: owner.sees(2))

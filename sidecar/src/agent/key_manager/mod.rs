@@ -14,6 +14,7 @@ use zeroize::Zeroizing;
 
 use super::keys::LoadedKeys;
 use super::keys::file::{contents, remove_stale_files, replace};
+use super::keys::of_user::UserKey;
 use super::keys::{KeyFileError, Parsed, parse};
 use crate::access::Rules;
 use crate::agent::input::Input;
@@ -62,6 +63,8 @@ pub(crate) struct KeyFileManager {
     revision: u64,
     /// The error that the last poll found, so that it is logged only once.
     problem: Option<String>,
+    /// Set while the agent uses it in place of a key file.
+    user_key: Option<UserKey>,
 }
 
 /// Why a keyring was not written.
@@ -76,12 +79,26 @@ enum WriteError {
 }
 
 impl KeyFileManager {
-    /// Loads the key file, if one is configured. Blocks.
-    pub(in crate::agent) fn load(
+    /// Loads the keys that these settings select. Blocks.
+    pub(in crate::agent) fn load_for(
         &mut self,
-        path: Option<&Path>,
+        settings: &Settings,
         clock: &Clock,
     ) -> Result<LoadedKeys, KeyFileError> {
+        let mut loaded = self.load(settings.key_file.as_deref(), clock)?;
+        if loaded.ring.is_some() || settings.plaintext.is_some() {
+            self.user_key = None;
+            return Ok(loaded);
+        }
+        if self.user_key.is_none() {
+            self.user_key = Some(UserKey::load().map_err(KeyFileError::Random)?);
+        }
+        loaded.ring = self.user_key.as_ref().map(UserKey::ring);
+        Ok(loaded)
+    }
+
+    /// Loads the key file, if one is configured. Blocks.
+    fn load(&mut self, path: Option<&Path>, clock: &Clock) -> Result<LoadedKeys, KeyFileError> {
         let Some(path) = path else {
             self.remember(None);
             let revision = self.revision;
@@ -99,7 +116,7 @@ impl KeyFileManager {
         let settings = current.reload().map_err(|SettingsError(problems)| {
             Vec::from_iter(problems.iter().map(ToString::to_string))
         })?;
-        let keys = self.load(settings.key_file.as_deref(), clock);
+        let keys = self.load_for(&settings, clock);
         Ok(Reloaded {
             keys: keys.map_err(|error| vec![error.to_string()])?,
             rules: Box::new(settings.rules()),
@@ -220,14 +237,19 @@ impl KeyFileManager {
         let mut watched: Option<(PathBuf, u64)> = None;
         let mut next_poll = Instant::now() + interval;
         loop {
-            let op = match watched {
-                Some(_) => ops.recv_timeout(next_poll.saturating_duration_since(Instant::now())),
-                None => ops.recv().map_err(RecvTimeoutError::from),
+            let op = if watched.is_some() || self.user_key.is_some() {
+                ops.recv_timeout(next_poll.saturating_duration_since(Instant::now()))
+            } else {
+                ops.recv().map_err(RecvTimeoutError::from)
             };
             let input = match op {
                 Err(RecvTimeoutError::Disconnected) => return,
                 Err(RecvTimeoutError::Timeout) => {
                     next_poll = Instant::now() + interval;
+                    if let Some(key) = &self.user_key {
+                        // The agent that fails to read it reports the cause.
+                        let _ = key.store();
+                    }
                     let file = watched.as_ref();
                     let changed = file.and_then(|(path, since)| self.poll(path, *since, clock));
                     let Some(loaded) = changed else { continue };

@@ -45,6 +45,17 @@ pub enum MemoryError {
         /// The operating system's error.
         error: io::Error,
     },
+    /// A member that may vote has no usable default directory.
+    #[error(
+        "this member may vote, so it needs a data directory, but the default one is unusable \
+         ({cause}): name a writable directory with --data-dir, or pass --non-voting. With \
+         --data-dir none, it votes from memory, and a restart of all agents loses the cluster's \
+         state and its ledgers"
+    )]
+    NoDefault {
+        /// Why it is unusable.
+        cause: String,
+    },
     /// The system's random number generator failed.
     #[error("cannot generate a voter key: {0}")]
     Random(io::Error),

@@ -104,15 +104,23 @@ impl Store {
         Ok((store, memory))
     }
 
-    /// Opens the first default directory, or the second if the first belongs to another agent. If
-    /// the directory is not writable, as in a read-only container, logs a warning and returns
-    /// `None`: the agent then runs without storage. A full or failing disk under an existing
-    /// database is an error instead, or a passing fault would cost this member its votes.
+    /// Opens the first default directory, or the second if the first belongs to another agent.
+    ///
+    /// If it is not writable, as in a read-only container, only a member that never votes runs
+    /// without storage. The votes of any other could be the last copy of what the cluster decided.
     pub(crate) fn open_default(
-        default_dirs: &[PathBuf; 2],
+        default_dirs: Option<[PathBuf; 2]>,
+        may_vote: bool,
         mut open: impl FnMut(&Path) -> Result<(Store, PersistentState), MemoryError>,
     ) -> Result<Option<(Store, PersistentState)>, MemoryError> {
-        let [first, second] = default_dirs;
+        let Some([first, second]) = &default_dirs else {
+            let cause = "none of STATE_DIRECTORY, XDG_STATE_HOME and HOME is set".to_owned();
+            return if may_vote {
+                Err(MemoryError::NoDefault { cause })
+            } else {
+                Ok(None)
+            };
+        };
         let belongs_to_another = |error: &MemoryError| {
             matches!(
                 error,
@@ -124,12 +132,16 @@ impl Store {
             opened = open(second);
         }
         match opened {
-            Err(error) if allows_running_without_storage(&error) => {
-                let consequence = "this member will forget its votes and its cluster when it exits";
-                tracing::warn!(%error, consequence, "no-data-directory");
-                Ok(None)
-            }
-            other => other.map(Some),
+            Err(error) => match (unusable_directory(&error), may_vote) {
+                (None, _) => Err(error),
+                (Some(cause), true) => Err(MemoryError::NoDefault { cause }),
+                (Some(_), false) => {
+                    let consequence = "this member will forget its cluster when it exits";
+                    tracing::warn!(%error, consequence, "no-data-directory");
+                    Ok(None)
+                }
+            },
+            Ok(opened) => Ok(Some(opened)),
         }
     }
 
@@ -168,15 +180,21 @@ impl Store {
     }
 }
 
-fn allows_running_without_storage(error: &MemoryError) -> bool {
+/// Why this member can have no store in a directory. A full or failing disk under an existing
+/// database is no such cause, because that fault may pass.
+fn unusable_directory(error: &MemoryError) -> Option<String> {
+    if let MemoryError::NotADirectory { dir } = error {
+        return Some(format!("{} is not a directory", dir.display()));
+    }
     let MemoryError::System { dir, error, .. } = error else {
-        return matches!(error, MemoryError::NotADirectory { .. });
+        return None;
     };
     let is_forbidden = matches!(
         error.kind(),
         io::ErrorKind::PermissionDenied | io::ErrorKind::ReadOnlyFilesystem
     );
-    is_forbidden || matches!(dir.join(FILE).try_exists(), Ok(false))
+    let is_unusable = is_forbidden || matches!(dir.join(FILE).try_exists(), Ok(false));
+    is_unusable.then(|| format!("{}: {error}", dir.display()))
 }
 
 /// The operating system's error inside one of redb, whose kind selects the advice.

@@ -81,15 +81,24 @@ fn a_passing_fault_in_the_default_directory_does_not_cost_the_votes() {
         (&used, ErrorKind::PermissionDenied, true),
         (&unused, ErrorKind::StorageFull, true),
     ] {
-        let opened = Store::open_default(&[dir.clone(), unused.clone()], |dir| {
-            Err(MemoryError::System {
-                dir: dir.to_owned(),
-                step: "write to its database",
-                error: kind.into(),
+        let open = |may_vote| {
+            Store::open_default(Some([dir.clone(), unused.clone()]), may_vote, |dir| {
+                Err(MemoryError::System {
+                    dir: dir.to_owned(),
+                    step: "write to its database",
+                    error: kind.into(),
+                })
             })
-        });
-        assert_eq!(opened.is_ok(), runs_without_storage, "{kind}");
+        };
+        assert_eq!(open(false).is_ok(), runs_without_storage, "{kind}");
+        let refusal = open(true).expect_err("a voter needs a disk").to_string();
+        assert_eq!(
+            refusal.contains("--data-dir none"),
+            runs_without_storage,
+            "{refusal}"
+        );
     }
+    assert!(Store::open_default(None, true, |_| unreachable!()).is_err());
 }
 
 #[test]

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use hyper::header::HeaderMap;
 use hyper::{Response, StatusCode};
-use muster_swim::{Key, KeyId, KeyReport, Keyring};
+use muster_swim::{Key, KeyId, KeyRefusal, KeyReport, Keyring};
 
 use super::handler::{Handler, RequestBody, Result, json, unknown_parameter};
 use super::waiting::switch;
-use crate::agent::{Command, KeyCommand, Outcome, generate_key};
+use crate::agent::{Command, CommandError, KeyCommand, Outcome, generate_key};
 use crate::api::body::ResponseBody;
 use crate::api::listener::Caller;
 use crate::api::problem::{Kind, Problem};
@@ -96,6 +96,10 @@ impl Handler {
     }
 
     async fn change_keys(&self, command: KeyCommand) -> Result<Response<ResponseBody>> {
+        // All agents of the user share the key that stands in for a key file.
+        if command != KeyCommand::Look && self.handle.paths().key_file.is_none() {
+            return Err(CommandError::from(KeyRefusal::NoKeys).into());
+        }
         let late = || {
             let detail = "some members did not report their keys in time; check GET /v1/keys \
                 before you retry";

@@ -76,6 +76,13 @@ impl Keys {
             Some(ring) if !ring.private().is_empty() && change != KeyChange::Look => {
                 Some(KeyRefusal::NotKept)
             }
+            // An agent that has not rejoined knows no member to ask. It would change its own keys
+            // alone, and the cluster would then refuse it.
+            Some(_)
+                if change != KeyChange::Look && cx.config.parts.verdicts && !cx.is_admitted() =>
+            {
+                Some(KeyRefusal::NotJoined)
+            }
             // An impossible change is refused before anybody is asked.
             Some(ring) => changed(ring, &change, false, cx.now)
                 .err()

@@ -294,7 +294,11 @@ fn without_agent(socket: Option<&Path>, server: Server, config: Option<PathBuf>)
             findings.extend(seeds::check(&seeds.collect::<Vec<_>>(), &own));
             let usual = settings::usual_data_directories(&settings.name);
             let usual = usual.filter(|_| !settings.bind.ip().is_loopback());
-            let data = settings.data_dir.or_else(|| usual?.into_iter().next());
+            let data = match settings.data_dir {
+                settings::DataDir::Default => usual.map(|[first, _]| first),
+                settings::DataDir::None => None,
+                settings::DataDir::At(path) => Some(path),
+            };
             findings.extend(disk::check(data.as_deref(), None));
             let path = settings.key_file.as_deref();
             findings.extend(keys::check(path, &keys::Agent::of(None)));
