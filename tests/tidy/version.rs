@@ -1,6 +1,5 @@
 //! Checks that the version, the changelog and the packages agree.
 
-use std::collections::BTreeSet;
 use std::process::Command;
 
 use muster_tests::muster_binary;
@@ -36,17 +35,12 @@ fn the_changelog_starts_with_this_version() {
 }
 
 #[test]
-fn every_earlier_release_is_in_the_compatibility_tests() {
-    let named: BTreeSet<String> = releases().into_iter().skip(1).map(|it| it.1).collect();
+fn the_messages_of_the_previous_release_are_recorded() {
     let recorded = files::all().into_iter().filter_map(|file| {
         let path = file.path.strip_prefix("tests/compat/releases/")?;
-        Some(path.strip_suffix("/rust.txt")?.to_owned())
+        Some(path.strip_suffix("/wire.txt")?.to_owned())
     });
-    assert_eq!(named, recorded.collect());
-    let compiled = read("tests/compat/promises.rs");
-    for commit in named {
-        assert!(compiled.contains(&format!("/{commit}/")), "{commit}");
-    }
+    assert_eq!(Vec::from_iter(recorded), [releases().swap_remove(1).1]);
 }
 
 #[test]

@@ -396,7 +396,7 @@ pub struct StatusReport<S = Counters> {
     /// They are still listed as `dead`, but are not expected back. Absent if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub removed: Vec<String>,
-    /// The protocol version that the cluster uses: 8 for release 0.6, and 9 for 0.7. Absent until
+    /// The protocol version that the cluster uses: 9 for release 0.7, and 10 for 0.8. Absent until
     /// the member has joined a cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster_version: Option<u8>,

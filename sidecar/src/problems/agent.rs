@@ -109,17 +109,17 @@ pub(crate) fn of_suspended_vote(member: &str) -> OpenProblem {
 pub(crate) fn unsupported_advice(peer: &UnsupportedPeer) -> &'static str {
     match (peer.is_previous_release, peer.cluster_must_rise) {
         (true, true) => {
-            "the cluster is still at version 7, and must rise to 8 before an agent of 0.7 can \
-             join: `muster status` on a member of 0.6 shows what holds it back. Until then, this \
-             host can run 0.6 again"
+            "the cluster is still at version 8, and must rise to 9 before an agent of 0.8 can \
+             join: `muster status` on a member of 0.7 shows what holds it back. Until then, this \
+             host can run 0.7 again"
         }
         (true, false) => {
-            "a peer of release 0.6 cannot join at this cluster version: upgrade it, or run \
+            "a peer of release 0.7 cannot join at this cluster version: upgrade it, or run \
              `muster downgrade`"
         }
         (false, _) => {
-            "upgrade a peer older than 0.6 to the cluster's release. If the cluster runs a release \
-             before 0.6, return to that here, and upgrade by one release at a time"
+            "upgrade a peer older than 0.7 to the cluster's release. If the cluster runs a release \
+             before 0.7, return to that here, and upgrade by one release at a time"
         }
     }
 }
@@ -128,9 +128,9 @@ pub(crate) fn unsupported_advice(peer: &UnsupportedPeer) -> &'static str {
 pub(crate) fn of_unsupported(peers: &[UnsupportedPeer]) -> Option<OpenProblem> {
     let describe = |peer: &UnsupportedPeer| {
         let release = match (peer.is_previous_release, peer.cluster_must_rise) {
-            (true, true) => "0.6 at cluster version 7",
-            (true, false) => "0.6",
-            (false, _) => "before 0.6",
+            (true, true) => "0.7 at cluster version 8",
+            (true, false) => "0.7",
+            (false, _) => "before 0.7",
         };
         match &peer.name {
             Some(name) => format!("{name} at {} ({release})", peer.host),

@@ -31,19 +31,19 @@ fn join(dir: &TestDir, seed: &Agent, flags: &[&str]) -> Agent {
 fn the_hold_outlasts_a_restart_and_the_setting_holds_the_version_back() {
     let dir = TestDir::new();
     let mut first = Agent::start_with(&dir, "n1", &["--data-dir", &dir.join("data")]);
-    wait_for_text(&first, &["status"], "version 9\n");
+    wait_for_text(&first, &["status"], "version 10\n");
     stdout(&mut first.ask(&["downgrade"]));
     first.restart();
-    wait_for_text(&first, &["status"], "version 8, held until");
-    let second = join(&dir, &first, &["--protocol=8"]);
+    wait_for_text(&first, &["status"], "version 9, held until");
+    let second = join(&dir, &first, &["--protocol=9"]);
     assert!(!second.running.log().contains("counts as"));
     stdout(&mut second.ask(&["downgrade", "--cancel"]));
-    wait_for_text(&first, &["status"], "version 8\n  held back   by n2\n");
+    wait_for_text(&first, &["status"], "version 9\n  held back   by n2\n");
     signal(second.running.pid(), Signal::TERM);
     wait_for_text(&first, &["status"], "1 left");
-    assert_eq!(first.status()["cluster_version"], 8);
+    assert_eq!(first.status()["cluster_version"], 9);
     stdout(&mut first.ask(&["remove", "n2"]));
-    wait_for_text(&first, &["status"], "version 9\n");
+    wait_for_text(&first, &["status"], "version 10\n");
 }
 
 #[test]

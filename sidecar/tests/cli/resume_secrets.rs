@@ -47,7 +47,7 @@ fn start(dir: &TestDir) -> Agent {
     let agent = Agent::start_with(dir, "n1", &flags);
     let version = || agent.status()["cluster_version"].to_string();
     wait_for("the latest cluster version", version, || {
-        (version() == "9").then_some(())
+        (version() == muster_swim::limits::PROTOCOL.to_string()).then_some(())
     });
     agent
 }

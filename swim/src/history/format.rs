@@ -1,6 +1,6 @@
 //! The format of a member's stored state, which keeps earlier releases from misreading it.
 
-use super::{LogEntry, Version};
+use super::LogEntry;
 use crate::base::limits;
 
 /// Each cluster version stores one format. A store has the highest one that its roster or any entry
@@ -12,6 +12,7 @@ pub(crate) enum Format {
     Notes = 2,
     Version8 = 3,
     Version9 = 4,
+    Version10 = 5,
 }
 
 impl Format {
@@ -22,17 +23,18 @@ impl Format {
         match number {
             ..8 => Format::Notes,
             8 => Format::Version8,
-            9.. => Format::Version9,
+            9 => Format::Version9,
+            10.. => Format::Version10,
         }
     }
 
     pub(crate) fn of_entry(entry: &LogEntry) -> Format {
         match entry {
             LogEntry::Cut(cut) if cut.fields.is_empty() => Format::Notes,
-            LogEntry::Cut(cut) => {
-                let version = cut.version().unwrap_or(Version::OLDEST);
-                Format::of_version(version.number).max(Format::Version8)
-            }
+            LogEntry::Cut(cut) => match cut.version() {
+                Some(version) => Format::of_version(version.number).max(Format::Version8),
+                None => Format::Version8,
+            },
             LogEntry::Table(_) => Format::Version8,
         }
     }
@@ -42,7 +44,7 @@ impl Format {
         match self {
             Format::Notes => None,
             Format::Version8 => Some(Vec::new()),
-            Format::Version9 => Some(vec![self as u8]),
+            Format::Version9 | Format::Version10 => Some(vec![self as u8]),
         }
     }
 
@@ -50,7 +52,8 @@ impl Format {
         match marker {
             None => Format::Notes,
             Some([]) => Format::Version8,
-            Some(_) => Format::Version9,
+            Some([4]) => Format::Version9,
+            Some(_) => Format::Version10,
         }
     }
 }

@@ -14,7 +14,7 @@ use crate::members::Name;
 const VERSION: Field<Version> = Field::new(1);
 const TIMING: Field<AgreedTiming> = Field::new(2);
 const SILENT_VOTERS: Field<u64> = Field::new(3);
-/// Only in a cut: a retired member, in the form that version 8 knows.
+/// Only in a cut: the first retired member.
 const RETIRED: Field<Name> = Field::new(4);
 /// Only in a roster: a bit for each of its removals.
 pub(super) const RETIREMENTS: Field<Vec<u8>> = Field::new(5);
@@ -22,7 +22,7 @@ const RESERVED_SLOTS: Field<ReservedSlots> = Field::new(6);
 const TABLE: Field<Revision> = Field::new(7);
 /// Only in a cut.
 const GONE_HOSTS: Field<Vec<ShortName>> = Field::new(8);
-/// Only in a cut, from version 9 on.
+/// Only in a cut: the other retired members.
 const MORE_RETIRED: Field<Vec<ShortName>> = Field::new(9);
 
 /// The fields from this number on belong to later releases.

@@ -516,16 +516,3 @@ fn retained_endpoints_end_when_their_host_stays_silent() {
         });
     }
 }
-
-#[test]
-fn a_mixed_cluster_measures_no_loss() {
-    let (mut cluster, pids) = agreed(1, 7);
-    cluster.separate(&pids[1..2], &pids[4..]);
-    let has_loss = |cluster: &Cluster| cluster.node(pids[0]).loss("n1").is_some();
-    must(&mut cluster, secs(15), "it is degraded", has_loss);
-    cluster.set_downgrade(pids[0], true);
-    must(&mut cluster, secs(5), "it withdraws its loss", |cluster| {
-        !has_loss(cluster)
-    });
-    assert_eq!(cluster.run_until(secs(20), has_loss), None);
-}

@@ -24,7 +24,7 @@ fn every_value_of_the_protocol_setting_gives_a_full_member() {
             .cluster_version()
             .held_back_by
             .len(),
-        8
+        9
     );
     let voters = jobs.cluster.node(pids[0]).speakers();
     let versions: Vec<_> = voters.iter().map(|of| of.protocol).collect();
@@ -210,7 +210,7 @@ fn a_single_member_of_the_previous_release_keeps_its_cluster_until_it_can_merge(
     let (mut cluster, pids) = agreed_with(1, 3, Launch::numbered);
     cluster.set_previous_release(true);
     let single = cluster.launch(Launch::numbered(3));
-    cluster.run_for(secs(2));
+    cluster.run_for(secs(6));
     cluster.join(single, &[cluster.launched(pids[0]).addr.to_string()]);
     cluster.run_for(secs(20));
     assert!(cluster.node(single).decides(cluster.clock(single)));

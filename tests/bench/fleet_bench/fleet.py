@@ -52,8 +52,8 @@ class Fleet:
 
     def start(self, name: str, *flags: str) -> Agent:
         bind = f"--bind=127.0.0.{len(self.agents) + 1}"
-        # The crowd speaks this version.
-        flags = ("--protocol=8", *flags)
+        # The crowd speaks this version, and has no key.
+        flags = ("--protocol=9", "--plaintext=send", *flags)
         agent = Agent(name, self.folder, bind, f"--cluster={CLUSTER}", "--log-level=error", *flags, binary=self.binary)
         self.agents.append(agent)
         agent.start()

@@ -83,7 +83,7 @@ pub(crate) fn absent_member(old: &Release) {
     assert_ne!(exit, Exit::Code(0));
     let log = cluster.host(5).log_text();
     assert!(
-        log.contains("`muster downgrade` while this member runs 0.7"),
+        log.contains("`muster downgrade` while this member runs 0.8"),
         "{log}"
     );
     cluster.host_mut(5).run_release(&Release::current());

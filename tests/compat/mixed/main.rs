@@ -4,10 +4,10 @@
 mod downgrade;
 mod jobs;
 mod mixed;
+mod obsolete_version;
 mod previous;
 mod services;
 mod unsupported;
-mod version_7;
 
 use std::env;
 use std::path::PathBuf;

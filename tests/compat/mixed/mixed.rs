@@ -7,7 +7,7 @@ use muster_tests::{Cluster, Exit, Listener, Mark, Options, Release};
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The cluster version of the current release.
-pub(crate) const VERSION: u8 = 9;
+pub(crate) const VERSION: u8 = 10;
 
 /// Five voters of one release.
 pub(crate) fn five(release: &Release) -> Cluster {

@@ -2,7 +2,7 @@
 
 use muster_tests::Release;
 
-use crate::{downgrade, earlier, jobs, mixed, services, version_7};
+use crate::{downgrade, earlier, jobs, mixed, obsolete_version, services};
 
 #[test]
 fn an_upgrade_and_a_downgrade_cost_no_job() {
@@ -57,15 +57,15 @@ fn an_older_coordinator_holds_the_version_too() {
 
 #[test]
 fn new_agents_of_both_releases_form_a_cluster() {
-    version_7::form_together(&earlier());
+    obsolete_version::form_together(&earlier());
 }
 
 #[test]
 fn an_upgraded_agent_waits_until_the_cluster_version_has_risen() {
-    version_7::wait_for_the_rise(&earlier());
+    obsolete_version::wait_for_the_rise(&earlier());
 }
 
 #[test]
 fn an_upgraded_majority_raises_the_version_for_the_others() {
-    version_7::upgrade_a_majority(&earlier());
+    obsolete_version::upgrade_a_majority(&earlier());
 }

@@ -26,7 +26,7 @@ pub(super) const HEADER: TableDefinition<'_, &str, &[u8]> = TableDefinition::new
 pub(super) const CORE: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("core");
 
 /// The newest format. Increment it when an older version would misread a newer version's file.
-pub(super) const NEWEST_FORMAT: u64 = 4;
+pub(super) const NEWEST_FORMAT: u64 = 5;
 
 /// The format of a file until a [write](Write::format) changes it. Format 1 had no voter keys.
 pub(super) const BASE_FORMAT: u64 = 2;
@@ -185,6 +185,7 @@ fn write_format(transaction: &WriteTransaction, format: u64) -> Result<(), redb:
     let step = match format {
         3 => " (to return to 0.5, first run `muster downgrade` while this member runs 0.6)",
         4 => " (to return to 0.6, first run `muster downgrade` while this member runs 0.7)",
+        5 => " (to return to 0.7, first run `muster downgrade` while this member runs 0.8)",
         _ => "",
     };
     let writer = format!("{}{step}", env!("CARGO_PKG_VERSION"));

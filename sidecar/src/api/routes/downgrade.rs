@@ -75,7 +75,7 @@ impl Handler {
             let detail = format!(
                 "the cluster version is lowered, but these members did not confirm that within \
                  {}: {}. Check `muster status` on them, and repeat `muster downgrade` before you \
-                 install release 0.6",
+                 install release 0.7",
                 humantime::format_duration(longest),
                 list(&self.handle.read(Node::cluster_version).unprepared)
             );

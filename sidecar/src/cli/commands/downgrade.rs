@@ -11,7 +11,7 @@ use crate::cli::output::print_line;
 use crate::cli::output::table::printable;
 
 const EXAMPLES: &str = "\
-Run this on one member of release 0.7 before you install 0.6 on any. It lowers the cluster version,
+Run this on one member of release 0.8 before you install 0.7 on any. It lowers the cluster version,
 and waits until the members have converted their data directories. Programs keep running, and it is
 safe to repeat.
 
@@ -21,9 +21,9 @@ Examples:
   muster downgrade
   muster downgrade --cancel";
 
-/// Such an agent would prepare for 0.5, which deletes the ledgers of locks and cuts off 0.7.
+/// Such an agent would prepare for 0.6, which cuts off the members of 0.8.
 const EARLIER_AGENT: &str = "this agent runs an earlier release than this command: to prepare for \
-    release 0.6, run `muster downgrade` on a member of 0.7. To go back further, use the `muster` \
+    release 0.7, run `muster downgrade` on a member of 0.8. To go back further, use the `muster` \
     of the agent's own release";
 
 #[derive(Debug, Args)]
@@ -55,14 +55,14 @@ pub(crate) async fn run(client: &AsyncClient, args: &DowngradeArgs) -> Result<()
     let version = downgrade.cluster_version;
     print_line(format!(
         "The cluster version is held at {version} until `muster downgrade --cancel`.\n\
-         You can now install release 0.6, on one host at a time."
+         You can now install release 0.7, on one host at a time."
     ))?;
     if downgrade.absent.is_empty() {
         return Ok(());
     }
     print_line(format!(
         "These members are absent: {}.\n\
-         Release 0.6 may refuse their data directories until they have rejoined once with \
+         Release 0.7 may refuse their data directories until they have rejoined once with \
          the later one.",
         printable(&downgrade.absent.join(", "))
     ))

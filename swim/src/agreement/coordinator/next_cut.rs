@@ -73,12 +73,10 @@ impl ActiveTerm<'_> {
         self.last_cut(voter, cx)
     }
 
-    /// The previous release would keep the field in its roster, which would then differ.
     fn take_gone_hosts(&mut self) -> Option<Vec<ShortName>> {
         let names = std::mem::take(&mut self.term.gone_hosts);
-        let is_known = self.learner.version().number >= limits::PROTOCOL_WITH_LOSS;
         let hashes = names.iter().take(limits::CHECKED_HOSTS).map(ShortName::of);
-        (is_known && !names.is_empty()).then(|| hashes.collect())
+        (!names.is_empty()).then(|| hashes.collect())
     }
 
     fn next_changes(&mut self, cx: &mut RoleContext<'_>) -> Vec<Change> {

@@ -8,7 +8,7 @@ use crate::members::{Instance, Intent, Name};
 
 impl ActiveTerm<'_> {
     /// Retires a member that was removed earlier. The coordinator of that time may have lacked its
-    /// record, or may have run the previous release.
+    /// record.
     pub(super) fn review_retirement(&mut self, name: &Name, cx: &NodeState<'_>) {
         let roster = self.learner.roster();
         let removal = roster.and_then(|roster| roster.removal(name.as_str()));
@@ -29,13 +29,8 @@ impl ActiveTerm<'_> {
                 self.term.retiring.insert(name.clone());
             }
         }
-        let room = if self.learner.version().number > limits::OLDEST_PROTOCOL {
-            limits::CUT_RETIREMENTS
-        } else {
-            1
-        };
         std::iter::from_fn(|| self.term.retiring.pop_first())
-            .take(room)
+            .take(limits::CUT_RETIREMENTS)
             .collect()
     }
 }

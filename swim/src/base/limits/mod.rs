@@ -17,14 +17,10 @@ use std::time::Duration;
 pub use deprecated::*;
 
 /// The latest protocol version. Each release that adds a message increments it.
-pub const PROTOCOL: u8 = 9;
+pub const PROTOCOL: u8 = 10;
 
 /// The protocol version of the previous release, which is the oldest that may be a member.
-pub const OLDEST_PROTOCOL: u8 = 8;
-
-/// The cluster version from which members measure their loss, and the hosts of stopped agents are
-/// checked.
-pub(crate) const PROTOCOL_WITH_LOSS: u8 = 9;
+pub const OLDEST_PROTOCOL: u8 = 9;
 
 /// The stopped agents whose hosts the coordinator checks at a time.
 pub(crate) const CHECKED_HOSTS: usize = 64;

@@ -1,5 +1,5 @@
-//! A history that an earlier release has stored at cluster version 7. `tests/compat/upgrade` tests
-//! the real data directories.
+//! A history that an earlier release has stored at cluster version 7 or 8. `tests/compat/upgrade`
+//! tests the real data directories.
 
 use super::harness::{TestNode, address, identity};
 use super::peers::{Network, peer};
@@ -16,8 +16,11 @@ use crate::{Action, Config, Node, PersistentState, SeedError};
 
 const NAMES: [&str; 3] = ["a", "b", "c"];
 
-/// The roster of a downgrade to version 7, with an outstanding lease of a minute.
-fn old_roster(voters: usize, is_held: bool) -> Roster {
+/// The versions that no member runs any more, each with its format.
+const OBSOLETE: [(u8, u64); 2] = [(7, 2), (8, 3)];
+
+/// The roster of a downgrade to this version, with an outstanding lease of a minute.
+fn old_roster(number: u8, voters: usize, is_held: bool) -> Roster {
     let voter = |member: &&str| Voter {
         name: name(member),
         id: key_of(member).id(),
@@ -28,7 +31,7 @@ fn old_roster(voters: usize, is_held: bool) -> Roster {
         removals: 0,
     };
     let update = StateUpdate {
-        version: Some(Version { number: 7, is_held }),
+        version: Some(Version { number, is_held }),
         timing: Some(AgreedTiming {
             bound: secs(60),
             ..AgreedTiming::default()
@@ -61,9 +64,15 @@ fn start(at: usize, roster: &Roster, release: u8) -> TestNode {
 
 #[test]
 fn a_sole_voter_raises_the_version_and_keeps_the_bound_and_the_hold() {
-    for (is_held, number) in [(false, limits::PROTOCOL), (true, limits::OLDEST_PROTOCOL)] {
+    let results = [(false, limits::PROTOCOL), (true, limits::OLDEST_PROTOCOL)];
+    let cases =
+        OBSOLETE.map(|(stored, _)| results.map(|(is_held, number)| (stored, is_held, number)));
+    for (stored, is_held, number) in cases.into_iter().flatten() {
         let mut network = Network::default();
-        network.add(start(0, &old_roster(1, is_held), limits::PROTOCOL), None);
+        network.add(
+            start(0, &old_roster(stored, 1, is_held), limits::PROTOCOL),
+            None,
+        );
         network.wait(secs(5));
         let replica = &network.nodes[0].node.replica;
         assert_eq!(replica.version(), Version { number, is_held });
@@ -74,24 +83,26 @@ fn a_sole_voter_raises_the_version_and_keeps_the_bound_and_the_hold() {
 
 #[test]
 fn a_voter_without_a_majority_keeps_its_format() {
-    let mut node = start(0, &old_roster(3, false), limits::PROTOCOL);
-    let mut formats = Vec::new();
-    for _ in 0..20 {
-        node.wait(secs(1));
-        for action in node.actions() {
-            if let Action::Save { ticket, writes } = action {
-                formats.push(writes.iter().rev().find_map(crate::Write::format));
-                node.call(|node, now| node.handle_saved(ticket, true, now));
+    for (number, stored) in OBSOLETE {
+        let mut node = start(0, &old_roster(number, 3, false), limits::PROTOCOL);
+        let mut formats = Vec::new();
+        for _ in 0..20 {
+            node.wait(secs(1));
+            for action in node.actions() {
+                if let Action::Save { ticket, writes } = action {
+                    formats.push(writes.iter().rev().find_map(crate::Write::format));
+                    node.call(|node, now| node.handle_saved(ticket, true, now));
+                }
             }
         }
+        assert!(!formats.is_empty(), "it tests its disk");
+        assert!(formats.iter().flatten().all(|format| *format == stored));
     }
-    assert!(!formats.is_empty(), "it tests its disk");
-    assert!(formats.iter().flatten().all(|format| *format == 2));
 }
 
 #[test]
 fn only_a_majority_of_this_release_raises_the_version() {
-    let (mut network, roster) = (Network::default(), old_roster(3, false));
+    let (mut network, roster) = (Network::default(), old_roster(8, 3, false));
     network.add(start(0, &roster, limits::PROTOCOL), None);
     network.add(start(1, &roster, limits::OLDEST_PROTOCOL), Some(1));
     network.wait(secs(20));
@@ -101,7 +112,7 @@ fn only_a_majority_of_this_release_raises_the_version() {
             .map(|node| node.node.cluster_version().number)
             .collect()
     };
-    assert_eq!(versions(&network), [7, 7]);
+    assert_eq!(versions(&network), [8, 8]);
     network.add(start(2, &roster, limits::PROTOCOL), Some(1));
     network.wait(secs(40));
     assert_eq!(versions(&network), [limits::OLDEST_PROTOCOL; 3]);
@@ -110,7 +121,7 @@ fn only_a_majority_of_this_release_raises_the_version() {
 /// A voter that remembers an address sends its votes there, without opening a stream first.
 #[test]
 fn datagrams_count_only_from_known_members_of_this_release() {
-    let mut node = start(0, &old_roster(3, false), limits::PROTOCOL);
+    let mut node = start(0, &old_roster(8, 3, false), limits::PROTOCOL);
     let (voter, seq, target) = (peer("b", 2), 5, Instance(100));
     node.receive(&voter, Message::Ping { seq, target }, &[]);
     assert_eq!(node.messages_to(voter.addr), []);
@@ -130,7 +141,7 @@ fn a_new_agent_reports_a_seed_whose_cluster_has_not_risen() {
     position.view_header.view = crate::View(5);
     *versions = Some(Versions {
         common: limits::OLDEST_PROTOCOL,
-        cluster: 7,
+        cluster: 8,
     });
     let seeds = ["old:7946".to_owned()];
     node.call(|node, now| node.join(&seeds, now)).unwrap();

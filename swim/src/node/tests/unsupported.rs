@@ -1,4 +1,4 @@
-//! Peers of a release before 0.6. `tests/compat/upgrade` tests the real ones.
+//! Peers of a release before 0.7. `tests/compat/upgrade` tests the real ones.
 
 use super::harness::{TestNode, identity};
 use super::peers::peer;
@@ -101,7 +101,7 @@ fn an_unsupported_member_may_probe_over_a_stream_but_not_call() {
 
 #[test]
 fn the_coordinator_admits_only_members_of_a_supported_release() {
-    for (protocol, is_admitted) in [(7, false), (8, false), (9, true)] {
+    for (protocol, is_admitted) in [(8, false), (9, false), (10, true)] {
         let memory = PersistentState::volatile(VoterKey::from_seed(&[7; 32]));
         let mut node = TestNode::with_memory(Config::lan(), identity("me", 1, 100), memory);
         node.wait(secs(1));

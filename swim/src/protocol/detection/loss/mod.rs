@@ -12,7 +12,7 @@ use self::judgement::{Judgement, Measurement, WELL};
 use self::window::{SAMPLES, Sample, Window};
 use super::{Detection, Timer};
 use crate::agreement::Quorum;
-use crate::base::{ProtocolSettings, Role, StreamId, Time, limits};
+use crate::base::{ProtocolSettings, Role, StreamId, Time};
 use crate::members::{Loss, Name, NameHash, Record, Status};
 use crate::runtime::{Context, ToMembership};
 use crate::wire::Message;
@@ -209,11 +209,8 @@ impl LossMeter {
     }
 }
 
-/// A member of the previous release could not decode a query.
 fn is_enabled(cx: &Context<'_>) -> bool {
-    cx.config.parts.verdicts
-        && cx.local.lifecycle.stays()
-        && cx.agreed.version().number >= limits::PROTOCOL_WITH_LOSS
+    cx.config.parts.verdicts && cx.local.lifecycle.stays()
 }
 
 fn window_length(config: &ProtocolSettings) -> Duration {

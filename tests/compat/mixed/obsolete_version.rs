@@ -1,4 +1,4 @@
-//! Clusters of release 0.6 that are at the version of 0.5: a new one for a moment, and one after
+//! Clusters of release 0.7 that are at the version of 0.6: a new one for a moment, and one after
 //! `muster downgrade`.
 
 use std::process::Command;
@@ -23,17 +23,17 @@ pub(crate) fn form_together(old: &Release) {
                 cluster.start(number);
             }
             cluster.wait_voters(3);
-            wait_version(&cluster, 8);
+            wait_version(&cluster, 9);
         }
     }
 }
 
-fn held_at_7(old: &Release) -> Cluster {
+fn held_at_8(old: &Release) -> Cluster {
     let cluster = five(old);
-    wait_version(&cluster, 8);
+    wait_version(&cluster, 9);
     let host = cluster.host(1);
-    let refusal = host.muster(&["downgrade"]).expect_err("it runs 0.6");
-    assert!(refusal.contains("on a member of 0.7"), "{refusal}");
+    let refusal = host.muster(&["downgrade"]).expect_err("it runs 0.7");
+    assert!(refusal.contains("on a member of 0.8"), "{refusal}");
     let mut downgrade = Command::new(&old.program);
     attempt(
         downgrade
@@ -52,9 +52,9 @@ fn restart_upgraded(cluster: &mut Cluster, number: usize) {
 }
 
 pub(crate) fn wait_for_the_rise(old: &Release) {
-    let mut cluster = held_at_7(old);
+    let mut cluster = held_at_8(old);
     restart_upgraded(&mut cluster, 5);
-    let advises = |line: &str| line.contains("still at version 7, and must rise to 8");
+    let advises = |line: &str| line.contains("still at version 8, and must rise to 9");
     cluster.wait(TIMEOUT, "the agent names the next step", |cluster| {
         let host = cluster.host(5);
         let texts = [host.request("GET", "/v1/problems")?, host.log_text()];
@@ -72,7 +72,7 @@ pub(crate) fn wait_for_the_rise(old: &Release) {
     let cancel = ["downgrade", "--cancel"];
     cluster.host(1).muster(&cancel).expect("four voters work");
     cluster.wait_all_agree();
-    wait_version(&cluster, 8);
+    wait_version(&cluster, 9);
     cluster.assert_one_history();
     let problems = cluster.host(5).request("GET", "/v1/problems");
     let problems = problems.expect("it runs");
@@ -81,9 +81,9 @@ pub(crate) fn wait_for_the_rise(old: &Release) {
 }
 
 pub(crate) fn upgrade_a_majority(old: &Release) {
-    let mut cluster = held_at_7(old);
+    let mut cluster = held_at_8(old);
     (1..=3).for_each(|number| restart_upgraded(&mut cluster, number));
-    wait_version(&cluster, 8);
+    wait_version(&cluster, 9);
     cluster.wait_all_agree();
     cluster.assert_one_history();
 }
