@@ -1015,7 +1015,7 @@ type Status struct {
 	Awaits string `json:"awaits"`
 	// The cluster's name.
 	Cluster string `json:"cluster"`
-	// The protocol version that the cluster uses: 8 for release 0.6, and 9 for 0.7. Absent until
+	// The protocol version that the cluster uses: 9 for release 0.7, and 10 for 0.8. Absent until
 	// the member has joined a cluster.
 	ClusterVersion int `json:"cluster_version,omitempty"`
 	// The path of the agent's settings file, or null if it has none.

@@ -1798,7 +1798,7 @@ export interface Status {
   /** Present and true while this member hears the others, but none of them reaches it at `addr`. */
   address_unreachable?: boolean;
   /**
-   * The protocol version that the cluster uses: 8 for release 0.6, and 9 for 0.7. Absent until the
+   * The protocol version that the cluster uses: 9 for release 0.7, and 10 for 0.8. Absent until the
    * member has joined a cluster.
    */
   cluster_version?: number;
