@@ -161,7 +161,7 @@ type callLine struct {
 	Outcome string `json:"outcome,omitempty"`
 	// The reason for `not-done` or `unknown`. More values may be added. Known values: no-consumer,
 	// full, expired, other-life, member-gone, unreached, earlier-release, consumer-gone, at-work,
-	// silent, leaving, not-holder, no-owner, no-coordinator.
+	// silent, leaving, not-holder, no-owner, no-coordinator, key-reused.
 	Reason string `json:"reason,omitempty"`
 	// The status that the consumer returned, 0 for success (`answered`).
 	Status int `json:"status,omitempty"`

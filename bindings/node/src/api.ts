@@ -165,7 +165,7 @@ export interface Called {
   /** The reason for `not-done` or `unknown`. More values may be added. */
   reason?: "no-consumer" | "full" | "expired" | "other-life" | "member-gone" | "unreached"
     | "earlier-release" | "consumer-gone" | "at-work" | "silent" | "leaving" | "not-holder"
-    | "no-owner" | "no-coordinator";
+    | "no-owner" | "no-coordinator" | "key-reused";
   /** The status that the consumer returned, 0 for success (`answered`). */
   status?: number;
 }

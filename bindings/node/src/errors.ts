@@ -141,6 +141,7 @@ const UNKNOWN: Record<string, string> = {
   "consumer-gone": "the consumer started the call, then exited or did not answer",
   "member-gone": "the member died or left",
   "other-life": "the requested instance has ended, and its idempotency keys with it",
+  "key-reused": "a call with another body or user had the same key, so this one was not executed",
   "at-work": "the call was still running at the deadline",
   "silent": "the member has not responded since the call was sent",
   "agent-gone": "the local agent did not report the outcome",

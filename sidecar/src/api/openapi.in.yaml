@@ -686,7 +686,8 @@ paths:
         key:
           description: >-
             An idempotency key. Requires `instance`. A repeated call with the same key waits for the first call or
-            returns its answer, which is kept for 10 minutes. If a call with a key does not reach that instance, its
+            returns its answer, which is kept for 10 minutes. If its body or its user differs, it is not executed, and
+            its outcome is `unknown` with the reason `key-reused`. If a call with a key does not reach that instance, its
             outcome is `unknown`, with an empty `member` if the target leads to none.
           schema: *name
         redeliver:

@@ -88,6 +88,30 @@ fn a_ledger_without_an_app_belongs_to_its_user_until_it_is_deleted_or_orphaned()
 }
 
 #[test]
+fn the_key_of_a_call_belongs_to_its_user_and_body() {
+    let dir = TestDir::new();
+    let agent = start(&dir, "n1", &[]);
+    let mut answer = Command::new(muster_binary());
+    answer.env("MUSTER_SOCKET", &agent.socket);
+    let _consumer = Running::start(answer.args(["answer", "echo", "--", "cat"]));
+    let is_served = || run_as(APP, &agent, "call n1 echo any").0 == Some(0);
+    wait_for("the consumer", String::new, || is_served().then_some(()));
+    let instance = &agent.status()["instance"];
+    let call = |user, body| {
+        let arguments = format!("call n1 echo {body} --instance {instance} --key 1");
+        run_as(user, &agent, &arguments)
+    };
+
+    assert_eq!(call(APP, "billing"), (Some(0), "billing".to_owned()));
+    for (user, body) in [(APP, "shop"), (OTHER_APP, "billing"), (ROOT, "billing")] {
+        let (status, text) = call(user, body);
+        assert_eq!(status, Some(124), "{text}");
+        assert!(text.contains("use a new key"), "{text}");
+    }
+    assert_eq!(call(APP, "billing"), (Some(0), "billing".to_owned()));
+}
+
+#[test]
 fn leave_on_exit_is_refused_before_the_command_starts() {
     let dir = TestDir::new();
     let agent = start(&dir, "n1", &[]);

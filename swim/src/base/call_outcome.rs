@@ -102,6 +102,9 @@ pub enum Unknown {
     Silent,
     /// The calling member was leaving.
     Leaving,
+    /// An earlier call with another body or user has the same idempotency key. This call was not
+    /// executed, but that one may have been.
+    KeyReused,
 }
 
 impl Unknown {
@@ -113,6 +116,7 @@ impl Unknown {
             Unknown::AtWork => "at-work",
             Unknown::Silent => "silent",
             Unknown::Leaving => "leaving",
+            Unknown::KeyReused => "key-reused",
         }
     }
 }

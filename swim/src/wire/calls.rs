@@ -59,6 +59,8 @@ pub(crate) enum CallMessage {
         lock: Name,
         token: Token,
     },
+    /// Precedes a `Call` with an idempotency key, from cluster version 10 on.
+    ForUser { number: u64, user: u32 },
 }
 
 /// A part of an urgent internal call, or of its answer, in a datagram (design: Outages).

@@ -26,6 +26,7 @@ pub(crate) fn of(target: Target, body: &[u8], deadline: Duration) -> NewCall {
         deadline,
         instance: None,
         key: None,
+        user: 0,
         redeliver: false,
         answers: true,
     }
@@ -190,6 +191,50 @@ fn a_begun_call_that_is_never_redelivered_is_unknown() {
     cluster.run_for(secs(20));
     let gone = CallOutcome::Unknown(Unknown::ConsumerGone);
     assert_eq!(one(&mut cluster, pids[0], call), Some(gone));
+}
+
+#[test]
+fn a_key_returns_its_answer_only_for_the_same_body_and_user() {
+    let (mut cluster, pids) = agreed(3, 3);
+    cluster.run_for(secs(5));
+    let callee = pids[1];
+    cluster.attend(callee, &topic(), 4);
+    let first = NewCall {
+        key: Some(Name::new("1").expect("a valid name")),
+        user: 1000,
+        ..to(&cluster, callee, b"billing")
+    };
+    let outcome = |cluster: &mut Cluster, pid, user, body: &[u8]| {
+        let wanted = NewCall {
+            user,
+            body: body.to_vec(),
+            ..first.clone()
+        };
+        let call = cluster.call(pid, wanted).expect("the target is known");
+        cluster.run_for(ms(50));
+        one(cluster, pid, call)
+    };
+    let check_others = |cluster: &mut Cluster| {
+        for pid in &pids {
+            for (user, body) in [(1000, "shop"), (1001, "billing"), (1001, "shop")] {
+                let found = outcome(cluster, *pid, user, body.as_bytes());
+                let reused = CallOutcome::Unknown(Unknown::KeyReused);
+                assert_eq!(found, Some(reused), "{pid:?} {user} {body}");
+            }
+        }
+    };
+    assert_eq!(outcome(&mut cluster, pids[0], 1000, b"billing"), None);
+    let offer = offered(&mut cluster, callee)[0].1.id;
+    cluster.begin_call(callee, offer).expect("it is pending");
+    check_others(&mut cluster);
+    let answered = cluster.answer_call(callee, offer, 0, b"report");
+    answered.expect("the call has begun");
+    check_others(&mut cluster);
+    for pid in &pids {
+        let (status, body) = (0, b"report".to_vec());
+        let found = outcome(&mut cluster, *pid, 1000, b"billing");
+        assert_eq!(found, Some(CallOutcome::Answered { status, body }));
+    }
 }
 
 /// However long the stream was idle, the consumer gets the caller's full deadline.

@@ -63,7 +63,7 @@ pub(super) const DECISIONS: [&str; 4] = ["unreached", "disputed", "degraded-too-
 pub(super) const SILENCES: [&str; 4] = ["stalled", "cut-off", "refused", "replaced"];
 
 /// The reasons why a call was not done, or has an unknown outcome.
-pub(super) const CALL_REASONS: [&str; 14] = [
+pub(super) const CALL_REASONS: [&str; 15] = [
     "no-consumer",
     "full",
     "expired",
@@ -78,6 +78,7 @@ pub(super) const CALL_REASONS: [&str; 14] = [
     "not-holder",
     "no-owner",
     "no-coordinator",
+    "key-reused",
 ];
 
 /// The ways in which work can fail.

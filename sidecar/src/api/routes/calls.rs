@@ -35,6 +35,7 @@ impl Handler {
     /// Starts a call, and streams one line per member as the outcomes arrive.
     pub(super) async fn call<B: RequestBody>(
         &self,
+        caller: &Caller,
         (target, topic): (&str, &str),
         query: &[(String, String)],
         clock: ClientClock,
@@ -55,6 +56,10 @@ impl Handler {
             deadline: DEADLINE,
             instance: None,
             key: None,
+            user: caller
+                .peer()
+                .expect("only local clients have app access")
+                .uid,
             redeliver: false,
             answers: true,
         };

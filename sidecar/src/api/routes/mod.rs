@@ -300,7 +300,8 @@ impl Handler {
             Endpoint::PrometheusTargets => self.services(Form::Prometheus, &query).await,
             Endpoint::Call => {
                 let clock = ClientClock::of(&head.headers)?;
-                self.call((&argument, &second), &query, clock, body).await
+                self.call(caller, (&argument, &second), &query, clock, body)
+                    .await
             }
             Endpoint::Inbox => self.inbox(&argument, &query, &head).await,
             Endpoint::Begin => self.begin_call(caller, &argument).await,

@@ -291,6 +291,10 @@ fn describe_reason(reason: &str) -> &str {
             "its agent runs an older release that does not support calls; upgrade it"
         }
         "consumer-gone" => "the consumer exited after it had started the call",
+        "key-reused" => {
+            "an earlier call with another body or user has the same --key, so this call was not \
+             executed; use a new key for each request"
+        }
         "at-work" => "the call was still running at the deadline",
         "silent" => "it has not responded since the call was sent",
         other => other,

@@ -22,6 +22,9 @@ pub const PROTOCOL: u8 = 10;
 /// The protocol version of the previous release, which is the oldest that may be a member.
 pub const OLDEST_PROTOCOL: u8 = 9;
 
+/// The cluster version from which a call with an idempotency key names its user.
+pub(crate) const PROTOCOL_WITH_CALL_USERS: u8 = 10;
+
 /// The stopped agents whose hosts the coordinator checks at a time.
 pub(crate) const CHECKED_HOSTS: usize = 64;
 

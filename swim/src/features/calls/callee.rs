@@ -2,13 +2,15 @@
 
 mod connections;
 mod consumers;
+mod keys;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
+use self::keys::{Fingerprint, ScopedKey};
 use super::any::{self, LimitedCall};
 use super::{CallOutcome, CallUpdate, Calls, ConsumerId, NotDone, OfferId, Unknown, internal};
-use crate::base::{Binding, SHARD_PREFIX, StreamId, Time, Timers, Token, limits};
+use crate::base::{Binding, StreamId, Time, Timers, Token, limits};
 use crate::features::calls::CallContext;
 use crate::members::{Instance, Name};
 use crate::runtime::{Sender, ToFeatures};
@@ -50,7 +52,7 @@ pub(super) struct Callee {
     highest: BTreeMap<CallerId, (u64, Time)>,
     /// When `highest` is next cleared of the callers that have been silent for long.
     next_sweep: Time,
-    keys: BTreeMap<ScopedKey, OfferId>,
+    keys: BTreeMap<ScopedKey, (OfferId, Fingerprint)>,
     /// The stream of each caller, and the reverse.
     connections: BTreeMap<CallerId, StreamId>,
     callers: BTreeMap<StreamId, CallerId>,
@@ -60,6 +62,8 @@ pub(super) struct Callee {
     pub(super) is_leaving: bool,
     /// The lock that an announced call requires. The call itself follows immediately.
     for_holders: BTreeMap<(CallerId, u64), (Name, Token)>,
+    /// The user that has made an announced call. The call itself follows immediately.
+    for_users: BTreeMap<(CallerId, u64), u32>,
     /// The combined size of all stored bodies and answers.
     bytes: usize,
     timers: Timers<Timer>,
@@ -83,25 +87,6 @@ struct Consumer {
 struct Topic {
     consumers: VecDeque<ConsumerId>,
     queue: VecDeque<OfferId>,
-}
-
-/// An idempotency key applies to one topic and shard, whichever worker owns that.
-#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct ScopedKey {
-    key: Name,
-    topic: Name,
-    shard: Option<Name>,
-}
-
-impl ScopedKey {
-    fn new(key: Name, topic: &TopicKey, holder: Option<&(Name, Token)>) -> ScopedKey {
-        let shard = holder.filter(|(lock, _)| lock.as_str().starts_with(SHARD_PREFIX));
-        ScopedKey {
-            key,
-            topic: topic.name.clone(),
-            shard: shard.map(|of| of.0.clone()),
-        }
-    }
 }
 
 #[derive(Debug)]
@@ -288,7 +273,7 @@ impl Calls {
         }
         if let Some(key) = offer.key {
             let key = ScopedKey::new(key, &offer.topic, offer.holder.as_ref());
-            if self.callee.keys.get(&key) == Some(&id) {
+            if (self.callee.keys.get(&key)).is_some_and(|(first, _)| *first == id) {
                 self.callee.keys.remove(&key);
             }
         }
@@ -376,6 +361,11 @@ impl Calls {
                 for_holders.retain(|(caller, _), _| caller != caller_id);
                 for_holders.insert((caller_id.clone(), number), (lock, token));
             }
+            CallMessage::ForUser { number, user } => {
+                let for_users = &mut self.callee.for_users;
+                for_users.retain(|(caller, _), _| caller != caller_id);
+                for_users.insert((caller_id.clone(), number), user);
+            }
             CallMessage::Hello { .. }
             | CallMessage::Welcome { .. }
             | CallMessage::Ask { .. }
@@ -393,6 +383,7 @@ impl Calls {
     ) {
         let caller = (caller_id.clone(), number);
         let holder = self.callee.for_holders.remove(&caller);
+        let user = self.callee.for_users.remove(&caller);
         if let Some(id) = self.callee.numbers.get(&caller) {
             // The call was resent after a broken stream, so resend its state.
             let stage = self.callee.offers.get(id).map(|offer| offer.stage.clone());
@@ -425,20 +416,18 @@ impl Calls {
         let (topic, shard) = self
             .callee
             .queue_for(wanted.topic.clone(), binding.unwrap_or(Binding::Member));
-        let key = wanted
-            .key
-            .clone()
-            .map(|key| ScopedKey::new(key, &topic, holder.as_ref()));
-        let same = key.as_ref().and_then(|key| self.callee.keys.get(key));
-        let same = same.filter(|id| {
-            self.callee
-                .offers
-                .get(id)
-                .is_some_and(Incoming::absorbs_duplicates)
+        let key = wanted.key.clone().map(|key| {
+            let key = ScopedKey::new(key, &topic, holder.as_ref());
+            (key, Fingerprint::new(&wanted.body, user))
         });
-        if let Some(id) = same.copied()
+        if let Some((key, fingerprint)) = &key
+            && let Some(&(id, first)) = self.callee.keys.get(key)
             && let Some(offer) = self.callee.offers.get_mut(&id)
+            && offer.absorbs_duplicates()
         {
+            if !fingerprint.is_retry_of(&first) {
+                return self.send_outcome(caller_id, number, fingerprint.refusal(), cx);
+            }
             self.callee
                 .highest
                 .insert(caller_id.clone(), (number, cx.now));
@@ -480,8 +469,8 @@ impl Calls {
         let id = OfferId(self.callee.last);
         self.callee.bytes += wanted.body.len();
         self.callee.numbers.insert(caller.clone(), id);
-        if let Some(key) = key {
-            self.callee.keys.insert(key, id);
+        if let Some((key, fingerprint)) = key {
+            self.callee.keys.insert(key, (id, fingerprint));
         }
         let (is_old, is_internal) = (wanted.is_old, cx.feature(&wanted.topic).is_some());
         self.callee.offers.insert(

@@ -380,6 +380,7 @@ impl Calls {
             | CallMessage::Call { .. }
             | CallMessage::Waits { .. }
             | CallMessage::ForHolder { .. }
+            | CallMessage::ForUser { .. }
             | CallMessage::Forget { .. } => {}
         }
     }
@@ -464,6 +465,12 @@ impl Calls {
                     },
                     cx,
                 );
+            }
+            let is_understood =
+                stream.is_none() || cx.agreed.version().number >= limits::PROTOCOL_WITH_CALL_USERS;
+            if params.key.is_some() && is_understood {
+                let user = params.user;
+                self.send_to(name, CallMessage::ForUser { number, user }, cx);
             }
             let message = CallMessage::Call {
                 number,

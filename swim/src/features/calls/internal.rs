@@ -20,6 +20,7 @@ impl Calls {
             deadline: request.timeout,
             instance: request.instance,
             key: None,
+            user: 0,
             redeliver: false,
             answers: true,
         };

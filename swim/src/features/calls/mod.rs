@@ -86,6 +86,9 @@ pub struct NewCall {
     /// An idempotency key. A call with the key of an earlier call waits for that call, or gets its
     /// answer. If it does not reach its instance, the outcome is [`CallOutcome::Unknown`].
     pub key: Option<Name>,
+    /// The ID of the calling user. A call with the key of an earlier call is refused unless it has
+    /// the same user and body.
+    pub user: u32,
     /// Whether the call goes to another consumer if its consumer disappears after beginning it.
     pub redeliver: bool,
     /// Whether the caller wants an answer. If not, the call succeeds once it is queued for a
@@ -328,6 +331,7 @@ impl Calls {
             | CallMessage::Call { .. }
             | CallMessage::Waits { .. }
             | CallMessage::ForHolder { .. }
+            | CallMessage::ForUser { .. }
             | CallMessage::Forget { .. } => self.on_caller_message(&me, message, cx),
             CallMessage::Welcome { .. }
             | CallMessage::Ask { .. }

@@ -22,6 +22,7 @@ impl Node {
     ///     deadline: std::time::Duration::from_secs(5),
     ///     instance: None,
     ///     key: None,
+    ///     user: 0,
     ///     redeliver: false,
     ///     answers: true,
     /// };
@@ -50,6 +51,7 @@ impl Node {
     /// #     deadline: std::time::Duration::from_secs(5),
     /// #     instance: None,
     /// #     key: None,
+    /// #     user: 0,
     /// #     redeliver: false,
     /// #     answers: true,
     /// # };
@@ -87,6 +89,7 @@ impl Node {
     /// #     deadline: std::time::Duration::from_secs(5),
     /// #     instance: None,
     /// #     key: None,
+    /// #     user: 0,
     /// #     redeliver: false,
     /// #     answers: true,
     /// # };
@@ -125,6 +128,7 @@ impl Node {
     /// #     deadline: std::time::Duration::from_secs(5),
     /// #     instance: None,
     /// #     key: None,
+    /// #     user: 0,
     /// #     redeliver: false,
     /// #     answers: true,
     /// # };

@@ -101,6 +101,7 @@ fn a_call_to_a_member_with_too_many_callers_is_not_done() {
         deadline: secs(60),
         instance: None,
         key: None,
+        user: 0,
         redeliver: false,
         answers: true,
     };

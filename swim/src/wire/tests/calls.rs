@@ -71,7 +71,8 @@ pub(super) fn after(message: &CallMessage) -> Option<CallMessage> {
                 token: Token(1_767_225_601_000_007),
             },
         },
-        CallMessage::ForHolder { .. } => return None,
+        CallMessage::ForHolder { .. } => CallMessage::ForUser { number, user: 1000 },
+        CallMessage::ForUser { .. } => return None,
     })
 }
 
@@ -91,6 +92,7 @@ pub(super) fn file(message: &CallMessage) -> String {
             CallOutcome::Unknown(_) => "unknown",
         },
         CallMessage::ForHolder { .. } => "for-holder",
+        CallMessage::ForUser { .. } => "for-user",
     };
     format!("call-{kind}")
 }

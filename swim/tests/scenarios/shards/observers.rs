@@ -108,6 +108,7 @@ fn call_with_key(
         deadline: secs(5),
         instance: None,
         key,
+        user: 0,
         redeliver: false,
         answers: true,
     };

@@ -1,5 +1,5 @@
 //! Calls that any member repeats with their idempotency keys. A job runs at most once, and no call
-//! for a job that has run is `not-done`.
+//! for a job that has run is `not-done`. Other requests with the same keys never get its answer.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,6 +18,12 @@ pub(super) struct KeyedCalls {
     begun: BTreeSet<Vec<u8>>,
     /// The calls whose job had already begun when they were made.
     repeats: BTreeSet<(Pid, CallId)>,
+    /// The body of each pending call, which its answer repeats.
+    bodies: BTreeMap<(Pid, CallId), Vec<u8>>,
+    /// The jobs with a call that may have lacked its user, because of the cluster version.
+    anonymous: BTreeSet<Vec<u8>>,
+    /// The calls of another user for a job that had already begun.
+    foreign: BTreeSet<(Pid, CallId)>,
 }
 
 impl KeyedCalls {
@@ -31,12 +37,21 @@ impl KeyedCalls {
             offers: BTreeMap::new(),
             begun: BTreeSet::new(),
             repeats: BTreeSet::new(),
+            bodies: BTreeMap::new(),
+            anonymous: BTreeSet::new(),
+            foreign: BTreeSet::new(),
         })
     }
 
     pub(super) fn step(&mut self, cluster: &mut Cluster) {
         let mut hosts = cluster.up();
         hosts.retain(|pid| *cluster.condition(*pid) == Condition::Running);
+        // A call is resent with or without its user, by the version at that time.
+        for ((pid, _), body) in &self.bodies {
+            if hosts.contains(pid) && !sends_users(cluster, *pid) {
+                self.anonymous.insert(body.clone());
+            }
+        }
         for pid in &hosts {
             for update in cluster.take_calls(*pid) {
                 self.handle(*pid, update, cluster);
@@ -52,11 +67,28 @@ impl KeyedCalls {
             if self.dice.chance(0.1) {
                 call.target = Target::Coordinator;
             }
-            let has_begun = self.begun.contains(&call.body);
-            let id = cluster.call(pid, call).ok();
-            self.repeats
-                .extend(id.filter(|_| has_begun).map(|id| (pid, id)));
+            self.send(pid, call, cluster);
         }
+    }
+
+    /// Sends the call of a job, or another request with its key.
+    fn send(&mut self, pid: Pid, mut call: NewCall, cluster: &mut Cluster) {
+        if self.dice.chance(0.1) {
+            call.body.extend(b", but different");
+        }
+        let has_begun = self.begun.contains(&call.body);
+        let is_foreign = has_begun && self.dice.chance(0.2);
+        call.user += u32::from(is_foreign);
+        let body = call.body.clone();
+        if !sends_users(cluster, pid) {
+            self.anonymous.insert(body.clone());
+        }
+        let Ok(id) = cluster.call(pid, call) else {
+            return;
+        };
+        self.bodies.insert((pid, id), body);
+        self.repeats.extend(has_begun.then_some((pid, id)));
+        self.foreign.extend(is_foreign.then_some((pid, id)));
     }
 
     fn add_job(&mut self, pid: Pid, cluster: &mut Cluster) {
@@ -72,6 +104,7 @@ impl KeyedCalls {
             target: Target::Member(worker.name),
             topic,
             key: Some(Name::new(&key).expect("a valid name")),
+            user: 1000,
             body: key.into(),
             deadline: *self.dice.pick(&[ms(300), secs(3)]),
             instance: Some(worker.instance),
@@ -91,17 +124,39 @@ impl KeyedCalls {
                 let Some(job) = self.offers.remove(&(pid, offer)).filter(|_| may) else {
                     return;
                 };
-                assert!(self.begun.insert(job), "a job runs twice on {pid:?}");
+                assert!(
+                    self.begun.insert(job.clone()),
+                    "a job runs twice on {pid:?}"
+                );
                 // The other jobs never end.
                 if self.dice.chance(0.8) {
-                    let _ = cluster.answer_call(pid, offer, 0, b"");
+                    let _ = cluster.answer_call(pid, offer, 0, &job);
                 }
             }
-            CallUpdate::Told { call, outcome, .. } => assert!(
-                !(self.repeats.remove(&(pid, call)) && matches!(outcome, CallOutcome::NotDone(_))),
-                "a job has run, but its repeated call on {pid:?} is {outcome:?}"
-            ),
+            CallUpdate::Told { call, outcome, .. } => self.check(pid, call, &outcome),
             CallUpdate::Over { .. } => {}
         }
     }
+
+    fn check(&mut self, pid: Pid, call: CallId, outcome: &CallOutcome) {
+        assert!(
+            !(self.repeats.remove(&(pid, call)) && matches!(outcome, CallOutcome::NotDone(_))),
+            "a job has run, but its repeated call on {pid:?} is {outcome:?}"
+        );
+        let (request, is_foreign) = (
+            self.bodies.remove(&(pid, call)),
+            self.foreign.remove(&(pid, call)),
+        );
+        if let (Some(request), CallOutcome::Answered { body, .. }) = (request, outcome) {
+            assert_eq!(*body, request, "{pid:?} gets the answer to another request");
+            assert!(
+                !is_foreign || self.anonymous.contains(body),
+                "{pid:?} gets the answer to another user"
+            );
+        }
+    }
+}
+
+fn sends_users(cluster: &Cluster, pid: Pid) -> bool {
+    cluster.node(pid).cluster_version().number >= 10
 }
