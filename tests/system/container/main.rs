@@ -267,8 +267,6 @@ fn access_lists_apply_to_a_socket_in_a_host_directory() {
         "MUSTER_ALLOW_USERS=4000",
         "--env",
         "MUSTER_READ_USERS=1000",
-        "--tmpfs",
-        "/var/lib/muster:uid=0,mode=0755",
         "--volume",
         &volume,
         docker::IMAGE,
