@@ -57,10 +57,11 @@ impl Learner {
         } else if self.accepts_unsigned_roster(vote, cx) {
             Adoption::Unverified
         } else {
-            // A member that does not vote has no signature to send, which is no sign of forgery.
-            match signature {
-                Some(_) => cx.stats.dropped.forged += 1,
-                None => cx.stats.dropped.unexpected += 1,
+            // An honest sender may have no vote, or one of which this node has not learned yet.
+            if signature.is_some_and(|signature| self.knows_signer(&signature)) {
+                cx.stats.dropped.forged += 1;
+            } else {
+                cx.stats.dropped.unexpected += 1;
             }
             self.ask_voter(cx);
             Adoption::No
@@ -69,13 +70,18 @@ impl Learner {
 
     /// Whether a roster of this history is signed by a voter that this node knows.
     fn is_signed(&self, theirs: &Roster, signature: Option<Signature>) -> bool {
-        let Some(ours) = self.roster() else {
+        if self.roster().is_none() {
             return true;
-        };
+        }
         let (lineage, view) = (theirs.head.lineage, theirs.head.view);
         let signed_hash = || SignedHash::roster(lineage, view, &encode_roster(theirs));
-        let known = signature.filter(|signature| signature.is_from(&ours.head.voters.voters));
+        let known = signature.filter(|signature| self.knows_signer(signature));
         known.is_some_and(|signature| self.rosters.verify(&signature, signed_hash()))
+    }
+
+    fn knows_signer(&self, signature: &Signature) -> bool {
+        self.roster()
+            .is_some_and(|ours| signature.is_from(&ours.head.voters.voters))
     }
 
     /// Whether to accept a later roster of this history without a known signature, as a joining

@@ -301,15 +301,13 @@ fn a_node_that_sees_a_quorum_accepts_only_a_signed_roster() {
     node.meet(&[&liar]);
     node.wait_among(&[&a, &liar], secs(60));
     for by in [None, Some(key_of("b"))] {
-        let forged = node.node.stats().dropped.forged;
+        let unexpected = node.node.stats().dropped.unexpected;
         announce(&mut node, &mut a);
         let (stream, _) = start_catch_up(&mut node, &liar, far_ahead());
         assert_eq!(node.node.agreement(node.now).quorum, Quorum::Held);
         assert_eq!(receive_roster(&mut node, stream, by.as_ref()), View(7));
-        assert_eq!(
-            node.node.stats().dropped.forged,
-            forged + u64::from(by.is_some())
-        );
+        let dropped = &node.node.stats().dropped;
+        assert_eq!((dropped.unexpected, dropped.forged), (unexpected + 1, 0));
         // It immediately asks a voter, and does not ask again if that one does not sign either.
         let stream = asked_now(&mut node, &a).expect("it asks a voter");
         assert_eq!(receive_roster(&mut node, stream, None), View(7));
@@ -368,6 +366,10 @@ fn a_voter_requires_a_signature_while_another_voter_answers() {
     node.with_replica(|replica, cx| replica.consider(ahead.clone(), None, cx));
     assert_eq!(node.node.replica.view(), VIEW);
     assert_eq!(node.node.stats().dropped.forged, 0);
+    let of_another = SignedHash::roster(ahead.head.lineage, VIEW, &encode_roster(&ahead));
+    let wrong = key_of("a").sign(&of_another);
+    node.with_replica(|replica, cx| replica.consider(ahead.clone(), Some(wrong), cx));
+    assert_eq!(node.node.stats().dropped.forged, 1);
     let hash = SignedHash::roster(ahead.head.lineage, ahead.head.view, &encode_roster(&ahead));
     let signature = key_of("a").sign(&hash);
     node.with_replica(|replica, cx| replica.consider(ahead.clone(), Some(signature), cx));
