@@ -88,6 +88,18 @@ impl Agent {
         self.wait_until_ready();
     }
 
+    /// Like [`Agent::start_again`], but expects exit status 1, and returns the output.
+    pub fn fail_to_start_again(&mut self) -> String {
+        self.running = Running::spawn(&mut self.command);
+        assert_eq!(
+            self.running.wait().code(),
+            Some(1),
+            "{}",
+            self.running.log()
+        );
+        self.running.stderr.complete()
+    }
+
     /// Waits until the agent is a member of a working cluster.
     pub fn wait_until_ready(&self) {
         self.fetch("/readyz");

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::Command;
 
-use muster_tests::{Agent, Running, TestDir, muster, output, signal, stdout, wait_for};
+use muster_tests::{Agent, Running, TestDir, is_alive, muster, output, signal, stdout, wait_for};
 use rustix::process::Signal;
 use serde_json::Value;
 
@@ -184,9 +184,21 @@ fn a_name_that_is_taken_is_an_error_before_the_command_is_started() {
     );
     assert!(stderr.contains("\"web\" is already attached"), "{stderr}");
     wait_until_up(&agent, "web");
-    // The wrapper is killed, so it cannot report how the command ended.
-    signal(first.pid(), Signal::KILL);
+}
+
+#[test]
+fn the_command_and_its_descendants_die_with_a_killed_wrapper() {
+    let agent = Agent::start(&TestDir::new(), "n1");
+    let script = "trap '' TERM; sleep 600 & echo $$ $!; wait";
+    let arguments = ["--name", "web", "--", "sh", "-c", script];
+    let wrapper = Running::start(&mut attach(&agent.socket, &arguments));
+    let pids = wrapper.stdout.line("the process IDs", |_| true);
+    signal(wrapper.pid(), Signal::KILL);
     wait_for_app(&agent, "web", "a lost app", |app| app["ended"] == "lost");
+    for pid in pids.split(' ').map(|pid| pid.parse().unwrap()) {
+        let has_ended = || (!is_alive(pid)).then_some(());
+        wait_for("the end of the command", || wrapper.log(), has_ended);
+    }
 }
 
 #[test]
@@ -253,6 +265,16 @@ fn the_member_leaves_with_its_app() {
     let log = agent.running.stdout.complete();
     let (down, left) = (log.find("app-down"), log.find(" left"));
     assert!(down.is_some() && down < left, "{log}");
+}
+
+#[test]
+fn a_leave_that_the_agent_refuses_is_no_success() {
+    let agent = Agent::start_with(&TestDir::new(), "n1", &["--restart-policy", "always"]);
+    for (script, status) in [("exit 0", 125), ("exit 4", 4)] {
+        let arguments = ["--leave-on-exit", "--", "sh", "-c", script];
+        let ended = output(&mut attach(&agent.socket, &arguments));
+        assert_eq!(ended.status.code(), Some(status), "{ended:?}");
+    }
 }
 
 #[test]

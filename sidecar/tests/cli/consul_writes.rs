@@ -156,7 +156,7 @@ fn a_separate_check_expires_and_stays_until_it_is_replaced() {
 }
 
 #[test]
-fn a_change_that_cannot_be_stored_is_not_acknowledged_and_a_damaged_file_is_kept() {
+fn a_change_that_cannot_be_stored_is_not_acknowledged_and_a_damaged_file_is_refused() {
     let dir = TestDir::new();
     let mut agent = start(&dir, "127.0.0.1");
     fs::create_dir(dir.join("data/registrations.new")).unwrap();
@@ -165,13 +165,15 @@ fn a_change_that_cannot_be_stored_is_not_acknowledged_and_a_damaged_file_is_kept
     put(&agent, REGISTER, r#"{"Name":"a"}"#);
     agent.restart();
     agent.wait_for_endpoints("a passing, file starting");
-    fs::write(dir.join("data/registrations"), "{").unwrap();
-    agent.restart();
+    agent.stop();
+    let file = dir.join("data/registrations");
+    fs::write(&file, "{").unwrap();
+    let error = agent.fail_to_start_again();
+    assert!(error.contains("registrations is damaged"), "{error}");
+    assert_eq!(fs::read(&file).unwrap(), b"{");
+    fs::remove_file(file).unwrap();
+    agent.start_again();
     agent.wait_for_endpoints("file starting");
-    assert_eq!(
-        fs::read(dir.join("data/registrations.damaged")).unwrap(),
-        b"{"
-    );
 }
 
 #[test]

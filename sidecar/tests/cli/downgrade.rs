@@ -42,7 +42,11 @@ fn the_hold_outlasts_a_restart_and_the_setting_holds_the_version_back() {
     signal(second.running.pid(), Signal::TERM);
     wait_for_text(&first, &["status"], "1 left");
     assert_eq!(first.status()["cluster_version"], 9);
+    let refusal = attempt(&mut first.ask(&["downgrade"])).expect_err("n2 may return");
+    assert!(refusal.contains("absent: n2."), "{refusal}");
     stdout(&mut first.ask(&["remove", "n2"]));
+    stdout(&mut first.ask(&["downgrade"]));
+    stdout(&mut first.ask(&["downgrade", "--cancel"]));
     wait_for_text(&first, &["status"], "version 10\n");
 }
 

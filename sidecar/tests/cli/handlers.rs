@@ -49,6 +49,17 @@ pub(crate) fn runs(handler: &Running, count: usize) -> Vec<String> {
 }
 
 #[test]
+fn a_handler_that_fails_is_no_success() {
+    let agent = Agent::start(&TestDir::new(), "n1");
+    agent.wait_until_ready();
+    for (command, status) in [("true", 0), ("./no-such-handler", 1)] {
+        let arguments = ["watch", TYPES, "--initial", "--count=1", "--exec", command];
+        let ended = muster_tests::output(&mut agent.ask(&arguments));
+        assert_eq!(ended.status.code(), Some(status), "{ended:?}");
+    }
+}
+
+#[test]
 fn the_handler_runs_once_for_each_event_that_a_restart_has_hidden() {
     let voter = Agent::start(&TestDir::new(), "voter");
     let [mut local, mut dead, mut back, mut polite] =

@@ -4,9 +4,7 @@ use std::time::Duration;
 
 use muster_tests::{Cluster, Exit, Options, Release};
 
-use crate::mixed::{
-    TIMEOUT, VERSION, five, prepare_downgrade, replace, wait_held_back_by, wait_version,
-};
+use crate::mixed::{TIMEOUT, VERSION, five, replace, wait_held_back_by, wait_version};
 
 pub(crate) fn late_agent(old: &Release) {
     let mut cluster = Cluster::new(Options::of(4));
@@ -72,8 +70,9 @@ pub(crate) fn absent_member(old: &Release) {
     cluster.wait(TIMEOUT, "it has left", |cluster| {
         cluster.others_agree(&[5], "left")
     });
-    let printed = prepare_downgrade(&cluster);
-    assert!(printed.contains("absent: n5."), "{printed}");
+    let refusal = cluster.host(1).muster(&["downgrade"]);
+    let refusal = refusal.expect_err("n5 is absent");
+    assert!(refusal.contains("absent: n5."), "{refusal}");
     cluster.host_mut(5).run_release(old);
     cluster.start(5);
     let exit = cluster

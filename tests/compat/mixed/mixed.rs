@@ -41,10 +41,11 @@ pub(crate) fn wait_version(cluster: &Cluster, version: u8) {
 }
 
 /// Waits for the end of the upgrade, and runs `muster downgrade`. Returns its output.
-pub(crate) fn prepare_downgrade(cluster: &Cluster) -> String {
+pub(crate) fn prepare_downgrade(cluster: &Cluster) {
     wait_version(cluster, VERSION);
-    let printed = cluster.host(1).muster(&["downgrade"]);
-    printed.unwrap_or_else(|error| cluster.fail(&error))
+    if let Err(error) = cluster.host(1).muster(&["downgrade"]) {
+        cluster.fail(&error);
+    }
 }
 
 fn status(cluster: &Cluster, at: usize) -> Result<serde_json::Value, String> {

@@ -54,16 +54,14 @@ pub(crate) async fn run(client: &AsyncClient, args: &DowngradeArgs) -> Result<()
     let downgrade = client.ask(&operations::downgrade(args.timeout)).await?;
     let version = downgrade.cluster_version;
     print_line(format!(
-        "The cluster version is held at {version} until `muster downgrade --cancel`.\n\
-         You can now install release 0.7, on one host at a time."
+        "The cluster version is held at {version} until `muster downgrade --cancel`."
     ))?;
     if downgrade.absent.is_empty() {
-        return Ok(());
+        return print_line("You can now install release 0.7, on one host at a time.");
     }
-    print_line(format!(
-        "These members are absent: {}.\n\
-         Release 0.7 may refuse their data directories until they have rejoined once with \
-         the later one.",
+    Err(Failure::Message(format!(
+        "these members are absent: {}. Release 0.7 may refuse their data directories, so start \
+         them with 0.8 or retire them with `muster remove`, and repeat `muster downgrade`",
         printable(&downgrade.absent.join(", "))
-    ))
+    )))
 }

@@ -69,9 +69,9 @@ Examples:
   muster watch --service worker     follow when and how each worker ends
 
 Exit status: that of the command, or 128 plus the number of the signal that killed it. Otherwise 125
-if the app could not be attached, 126 if the command cannot be run, 127 if it was not found. After
-Ctrl-C or a forwarded TERM, and as the main process of a systemd unit, `muster attach` instead dies
-by the signal that killed the command.";
+if the app could not be attached or --leave-on-exit failed, 126 if the command cannot be run, 127 if
+it was not found. After Ctrl-C or a forwarded TERM, and as the main process of a systemd unit,
+`muster attach` instead dies by the signal that killed the command.";
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -164,6 +164,7 @@ async fn attach(socket: Option<&Path>, args: &AttachArgs) -> Result<(), Failure>
     {
         let why = messages::describe(&error);
         notice!("the member did not leave the cluster: {why}");
+        return status.and(Err(Failure::Ended(OWN_FAILURE)));
     }
     status
 }

@@ -37,6 +37,7 @@ endpoint-unlisted (send it none for now) and endpoint-ended (take over its work)
 JSON on standard input. The environment has MUSTER_EVENT_TYPE, MUSTER_CURSOR and MUSTER_SOCKET and,
 except for `reset`, MUSTER_MEMBER_NAME, MUSTER_MEMBER_ADDR, MUSTER_VIEW and MUSTER_EPOCH. Events
 about an app or an endpoint also set MUSTER_APP, and the latter MUSTER_SERVICE and MUSTER_CAUSE.
+A command that fails is not run again for that event, and makes --count exit with status 1.
 
 --catch-up replaces a `reset` by the member-*, app-* and endpoint-* events that were missed. Other
 types cannot be derived, so --types may then name them only together with `reset`. --exec implies
@@ -192,7 +193,7 @@ async fn follow(socket: Option<&Path>, args: &WatchArgs) -> Result<(), Failure> 
         }
         opened => opened?,
     };
-    let mut left = args.count;
+    let (mut left, mut has_failed) = (args.count, false);
     let mut catch_up = args
         .catches_up()
         .then(|| CatchUp::new(args.initial, &args.service));
@@ -208,9 +209,9 @@ async fn follow(socket: Option<&Path>, args: &WatchArgs) -> Result<(), Failure> 
                     None => vec![message],
                 };
                 for message in messages.iter().filter(|message| args.shows(&message.event)) {
-                    deliver(message, client.socket(), args)?;
+                    has_failed |= !deliver(message, client.socket(), args)?;
                     if was_last(message, &mut left) {
-                        return Ok(());
+                        return Failure::unless_zero(u8::from(has_failed));
                     }
                 }
             }
@@ -291,12 +292,14 @@ fn was_last(message: &Message, left: &mut Option<u64>) -> bool {
     *left == Some(0)
 }
 
-fn deliver(message: &Message, socket: &Path, args: &WatchArgs) -> Result<(), Failure> {
+/// Returns whether the event was handled. It was not if the command of `--exec` failed.
+fn deliver(message: &Message, socket: &Path, args: &WatchArgs) -> Result<bool, Failure> {
     match (&args.exec, args.output) {
-        (Some(command), _) => execute(command, message, socket),
-        (None, Format::Json) => print(&message.data),
-        (None, Format::Table) => print(&lines(message, Style::of_stdout()).join("\n")),
+        (Some(command), _) => return execute(command, message, socket),
+        (None, Format::Json) => print(&message.data)?,
+        (None, Format::Table) => print(&lines(message, Style::of_stdout()).join("\n"))?,
     }
+    Ok(true)
 }
 
 /// Fails when the reader is gone, because printing is all that this command does.
@@ -434,13 +437,13 @@ pub(crate) fn details(details: &Details) -> String {
         .collect()
 }
 
-fn execute(command: &str, message: &Message, socket: &Path) -> Result<(), Failure> {
+fn execute(command: &str, message: &Message, socket: &Path) -> Result<bool, Failure> {
     let status = handler::run(command, &message.data, socket, &variables(message))?;
     if !status.success() {
         let cursor = message.id.as_deref().unwrap_or("-");
         notice!("the command failed ({status}) for the event at cursor {cursor}");
     }
-    Ok(())
+    Ok(status.success())
 }
 
 fn variables(message: &Message) -> [(&'static str, Option<String>); 9] {

@@ -325,7 +325,10 @@ impl Guard {
                     if self.is_aborted || self.end.is_some() {
                         self.holder = None;
                     }
-                    if self.lease.is_some() {
+                    // The agent reports the app as ended, so its peers take over the work that a
+                    // surviving command would still do.
+                    let is_attached = self.policy == Policy::Attached && self.end.is_none();
+                    if self.lease.is_some() || is_attached {
                         self.abort();
                     }
                 }

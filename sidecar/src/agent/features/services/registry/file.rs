@@ -59,12 +59,15 @@ impl File {
         let path = location.path(NAME);
         let contents = match location.read(NAME, MAX_BYTES)? {
             Found::Nothing => Contents::default(),
-            Found::Bytes(bytes) => decode(&bytes).unwrap_or_else(|error| {
-                move_aside(&path, "damaged", &error);
-                Contents::default()
-            }),
+            Found::Bytes(bytes) => decode(&bytes).map_err(|error| {
+                io::Error::other(format!(
+                    "{} is damaged ({error}); delete it, and restart the programs that register \
+                     through Consul's API",
+                    path.display()
+                ))
+            })?,
             Found::Foreign(foreign) => {
-                move_aside(&path, "foreign", &foreign);
+                move_aside(&path, &foreign);
                 Contents::default()
             }
         };
@@ -96,9 +99,10 @@ impl File {
     }
 }
 
-/// Keeps a file whose contents are not used from being replaced by the next write.
-fn move_aside(path: &Path, suffix: &str, error: &dyn Error) {
-    let aside = state_file::with_suffix(path, suffix);
+/// Keeps another user's file from being replaced by the next write. An error instead would let that
+/// user prevent the agent's start.
+fn move_aside(path: &Path, error: &dyn Error) {
+    let aside = state_file::with_suffix(path, "foreign");
     let path = fs::rename(path, &aside).map_or(path, |()| &aside).display();
     let advice = "restart the programs that register through Consul's API";
     tracing::error!(%path, %error, advice, "services-not-restored");
