@@ -281,7 +281,7 @@ fn bad_files_are_refused_with_line_column_field_and_range() {
         ),
         (
             "data_dir = \"\"",
-            "1:12: data_dir is \"\", but must be a path, which is created if it does not exist",
+            "1:12: data_dir is \"\", but must be a path, which is created if it does not exist, or none",
         ),
         (
             "socket_mode = 660",

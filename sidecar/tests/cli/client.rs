@@ -52,7 +52,7 @@ fn client_reads_the_agents_state() {
     assert!(waited.expect("there is a view").view > 0);
     assert_eq!(refused(client.member("nobody")), "no-such-member");
     assert_eq!(refused(client.evidence("n1")), "no-evidence");
-    assert!(!client.keys().expect("it answers").encrypted);
+    assert!(client.keys().expect("it answers").encrypted);
 }
 
 #[test]

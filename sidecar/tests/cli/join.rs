@@ -34,8 +34,9 @@ fn a_failed_join_names_the_cause_for_each_seed() {
     for file in &keys {
         stdout(&mut muster(&["keys", "generate", file]));
     }
-    let plain = Agent::start(&dir, "plain");
-    let other_cluster = Agent::start_with(&dir, "other", &["--cluster", "other"]);
+    let plain = Agent::start_with(&dir, "plain", &["--plaintext", "send"]);
+    let other_cluster = ["--plaintext", "send", "--cluster", "other"];
+    let other_cluster = Agent::start_with(&dir, "other", &other_cluster);
     let encrypted = Agent::start_with(&dir, "encrypted", &["--key-file", &keys[0]]);
     let other_key = Agent::start_with(&dir, "rekeyed", &["--key-file", &keys[1]]);
     for (agent, seed, cause) in [

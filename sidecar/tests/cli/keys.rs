@@ -235,9 +235,20 @@ fn unwritable_key_file_fails_and_changes_nothing() {
 }
 
 #[test]
-fn cluster_without_keys_gets_instructions() {
+fn the_key_that_a_users_agents_share_cannot_be_changed() {
     let dir = TestDir::new();
     let agent = Agent::start(&dir, "n1");
+    let before = list(&agent);
+    assert_eq!(before["encrypted"], true);
+    let refusal = refused(&output(&mut agent.ask(&["keys", "rotate"])));
+    assert!(refusal.contains("--key-file"), "{refusal}");
+    assert_eq!(list(&agent)["keys"], before["keys"]);
+}
+
+#[test]
+fn cluster_without_keys_gets_instructions() {
+    let dir = TestDir::new();
+    let agent = Agent::start_with(&dir, "n1", &["--plaintext", "send"]);
     assert!(stdout(&mut agent.ask(&["keys", "list"])).contains("plaintext = \"send\""));
     assert_eq!(list(&agent)["keys"], serde_json::json!([]));
     let refusal = refused(&output(&mut agent.ask(&["keys", "rotate"])));

@@ -373,8 +373,8 @@ fn another_format_is_refused_by_its_number() {
     let (_folder, later) = file_of(NEWEST_FORMAT + 1);
     let version = env!("CARGO_PKG_VERSION");
     let expected = format!(
-        "DIR/voter.redb has format 5, written by muster {version}, but this version supports \
-         formats only up to 4"
+        "DIR/voter.redb has format 6, written by muster {version}, but this version supports \
+         formats only up to 5"
     );
     assert!(later.starts_with(&expected), "{later}");
     let (_folder, earlier) = file_of(BASE_FORMAT - 1);

@@ -383,7 +383,7 @@ static TABLE: &[Metric] = &[
     ),
     metric!(
         Counter "muster_http_responses"
-        "HTTP responses sent on both listeners, by status class",
+        "HTTP responses sent on all listeners, by status class",
         answers
     ),
     metric!(

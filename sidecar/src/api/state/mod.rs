@@ -28,7 +28,7 @@ use crate::agent::{Handle, UserNames};
 /// Set when the server stops. Streams then end once they have sent everything.
 pub(crate) type Stopping = Rc<Cell<bool>>;
 
-/// The state that both listeners share.
+/// The state that all listeners share.
 pub(crate) struct Shared {
     pub(crate) handle: Handle,
     pub(crate) sessions: Rc<Sessions>,

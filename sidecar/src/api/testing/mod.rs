@@ -27,7 +27,7 @@ use super::server::{Bounds, run};
 use super::state::Shared;
 use crate::access::{Access, Lists, Rules};
 use crate::agent::events::EventLog;
-use crate::agent::{Command, CommandError, Handle, Outcome, Request, outcome};
+use crate::agent::{Command, CommandError, Handle, Outcome, Paths, Request, outcome};
 use crate::clock::Clock;
 use crate::shapes::{self, Event};
 
@@ -209,6 +209,10 @@ impl World {
     pub(crate) fn set_keys(&self, number: usize, keys: &[u8], plaintext: Plaintext) {
         let keys = keys.iter().map(|number| (key(*number), None)).collect();
         let ring = Keyring::new(1, keys).expect("a ring");
+        self.handle.set_paths(Paths {
+            key_file: Some(self.path.with_file_name("keys")),
+            ..self.handle.paths()
+        });
         self.call(number, |node, now| {
             node.set_keys(Some(ring), plaintext, now)
         });

@@ -61,10 +61,9 @@ impl Node {
     ///
     /// ```
     /// # use muster_swim::doctest::*;
-    /// # let mut node = member("anna", "10.0.0.1:7946")?;
-    /// # let now = Time::ZERO;
+    /// let node = member("anna", "10.0.0.1:7946")?;
     /// assert_eq!(node.epoch_may_go_on(), None, "no coordinator was elected yet");
-    /// node.handle_timeout(now);
+    /// let (node, now) = founder()?;
     /// assert_eq!(node.epoch_may_go_on(), Some(true), "this node is the coordinator");
     /// assert_eq!(node.handover_left(now), None, "no handover is in progress");
     /// # Ok::<(), Box<dyn std::error::Error>>(())
@@ -129,7 +128,7 @@ impl Node {
     ///
     /// ```
     /// # use muster_swim::doctest::*;
-    /// # let identity = identity("anna", "10.0.0.1:7946")?;
+    /// # let identity = identity("anna", "127.0.0.1:7946")?;
     /// # let mut memory = PersistentState::volatile(VoterKey::from_seed(&[7; 32]));
     /// # memory.durable = true;
     /// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
