@@ -57,7 +57,7 @@ mod base;
 
 pub mod members;
 
-mod history;
+mod agreed_state;
 
 mod wire;
 
@@ -82,6 +82,10 @@ pub use node::doctest;
 pub use runtime::event;
 pub use wire::stats;
 
+pub use agreed_state::{
+    Epoch, Evidence, Finding, Lineage, OpenCase, Reason, RosterEntry, Testimony, Verdict, View,
+    VoterId, VoterKey,
+};
 pub use base::config::{Config, ConfigError, Mechanisms, NotifySuspects, ProtocolSettings};
 pub use base::rng::Seed;
 pub use base::time::Time;
@@ -108,10 +112,6 @@ pub use features::shards::{
     ShardChange, ShardError, ShardInfo, ShardLimit, ShardOwner, ShardQuery, ShardState, ShardStats,
     ShardTicket, WaitReason, WorkerId, WorkerInfo, WorkerSecret, WorkerUpdate,
 };
-pub use history::{
-    Epoch, Evidence, Finding, Lineage, OpenCase, Reason, RosterEntry, Testimony, Verdict, View,
-    VoterId, VoterKey,
-};
 pub use members::{
     App, AppError, AppHealth, AppState, Apps, Attachment, Ending, EndpointState, Incarnation,
     Instance, Loss, Name, NameError, Record, Service, ServiceDetails, ServiceError, Statement,
@@ -131,11 +131,3 @@ pub use runtime::event::{
 };
 pub use wire::encryption::{HeldKeys, Key, KeyError, KeyId, KeyInfo, Keyring, Plaintext};
 pub use wire::stats::{Dropped, Stats};
-
-// Names of earlier releases.
-#[doc(hidden)]
-pub use {
-    CallUpdate as CallNews, LockUpdate as LockNews, Mechanisms as Parts, NotifySuspects as Tell,
-    PersistentState as Memory, ProbeFailure as Silence, RosterEntry as Standing,
-    ViewPosition as Mark, VoterProtocol as Speaker,
-};

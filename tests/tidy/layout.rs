@@ -119,7 +119,7 @@ type Layers = &'static [&'static [&'static str]];
 const CORE: Layers = &[
     &["base"],
     &["members"],
-    &["history"],
+    &["agreed_state"],
     &["wire"],
     &["agreement"],
     &["runtime"],

@@ -4,8 +4,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::agreed_state::{Epoch, Evidence, Lineage, View, VoterId, VoterKey};
 use crate::base::{ConfigError, Time};
-use crate::history::{Epoch, Evidence, Lineage, View, VoterId, VoterKey};
 use crate::members::{Instance, Name};
 
 /// A voter's persistent state, which the caller stores and passes back after a restart.

@@ -27,8 +27,8 @@ use super::context::{Listing, NodeState, RoleContext, SeedHosts};
 use super::learner::Learner;
 use super::output::Output;
 use super::voter::LocalVoter;
+use crate::agreed_state::VoterId;
 use crate::base::{Lifecycle, Time};
-use crate::history::VoterId;
 use crate::members::{Name, NameHash, Status};
 use crate::wire::CoordinatorMessage;
 

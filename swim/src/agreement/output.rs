@@ -4,8 +4,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use super::api::{AskError, SaveTicket, Ticket, Write};
+use crate::agreed_state::{Cut, Leader, Row, Signature, Transition, Verdict, View, VoterId};
 use crate::base::State;
-use crate::history::{Cut, Leader, Row, Signature, Transition, Verdict, View, VoterId};
 use crate::members::{Instance, MemberId, Name, NameHash};
 use crate::wire::CoordinatorMessage;
 use crate::wire::wiped::Wiped;

@@ -12,7 +12,7 @@ mod voters;
 
 use std::sync::Arc;
 
-use crate::history::{
+use crate::agreed_state::{
     Change, Cut, Epoch, Evidence, Leader, Lineage, Reason, Removal, Roster, RosterHead, Transition,
     Verdict, View, Voter, VoterId, Voters,
 };

@@ -8,11 +8,11 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::agreed_state::{Revision, Row, RowKey, Voter, VoterId};
 use crate::agreement::{Input as ToReplica, TableCopy, TableInput, TableScope, Ticket};
 use crate::base::{CallOutcome, Time, limits};
 use crate::features::feature::{Feature, FeatureContext, decode, encode};
 use crate::features::leases::RESPONSE_TIMEOUT;
-use crate::history::{Revision, Row, RowKey, Voter, VoterId};
 use crate::members::{Instance, Name, Status};
 use crate::runtime::{Change, Deadline, Sender, Topic, Urgency};
 
@@ -328,7 +328,7 @@ fn interval(cx: &FeatureContext<'_>) -> Duration {
 
 /// For the golden files.
 #[cfg(test)]
-pub(crate) fn sample(change: &crate::history::TableChange) -> Vec<u8> {
+pub(crate) fn sample(change: &crate::agreed_state::TableChange) -> Vec<u8> {
     let after = change.rows.first().map(|row| row.key.clone());
     let report = Report {
         scope: Some((

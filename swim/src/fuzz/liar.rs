@@ -1,6 +1,6 @@
 //! A member that has the key and sends false messages, for tests with real processes.
 
-use crate::history::{Lineage, View};
+use crate::agreed_state::{Lineage, View};
 use crate::members::{Name, NameHash};
 use crate::wire::encryption::{Crypto, Keyring, Plaintext};
 use crate::wire::forgery::{Person, slander};

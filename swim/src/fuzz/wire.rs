@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use super::steps::ring;
 use super::world::{Setup, World, address, cluster};
+use crate::agreed_state::{Cut, Lineage, Roster, Voter, VoterId};
 use crate::agreement::{decode_roster, encode_roster};
 use crate::base::Config;
-use crate::history::{Cut, Lineage, Roster, Voter, VoterId};
 use crate::members::NameHash;
 use crate::node::{Node, StreamId};
 use crate::wire::checks::{accept_datagram, accept_stream, frames, frames_in_pieces};

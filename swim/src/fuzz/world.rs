@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::insider::Insider;
+use crate::agreed_state::VoterKey;
 use crate::base::{Config, Time, limits};
-use crate::history::VoterKey;
 use crate::members::{Instance, Name, Tags};
 use crate::node::{
     Action, Identity, KeyTicket, Lifecycle, Node, PersistentState, SaveTicket, StreamEnd, StreamId,

@@ -49,6 +49,7 @@ mod timing;
 pub use crate::runtime::action::{Action, Answer, Deadline, Stop, VoterProtocol};
 use std::net::SocketAddr;
 
+use crate::agreed_state::{NOTE_PREFIX, VoterId, is_note};
 use crate::agreement::{Agenda, Input as ToReplica, NodeState, Replica};
 pub use crate::agreement::{
     Agreement, AskError, CaseFile, NewError, PersistentState, Quorum, RecoverError, Role,
@@ -61,7 +62,6 @@ pub use crate::base::stream::{StreamEnd, StreamId};
 use crate::base::{Config, ConfigError, ProtocolSettings};
 use crate::base::{Seed, queue};
 use crate::features::Features;
-use crate::history::{NOTE_PREFIX, VoterId, is_note};
 use crate::members::{Apps, Incarnation, Instance, Intent, Name, Profile, Record, Tags};
 pub use crate::protocol::detection::ContactInfo;
 use crate::protocol::detection::Detection;
@@ -80,8 +80,6 @@ use crate::runtime::Outputs;
 pub use crate::runtime::key_change::{KeyChange, KeyHolder, KeyRefusal, KeyReport, KeyTicket};
 use crate::runtime::{Local, Shared};
 use crate::wire;
-#[doc(hidden)]
-pub use crate::{Mark, Memory, Speaker};
 pub use cluster::{ClusterVersion, RingPlace, UnsupportedPeer};
 pub use timing::AgreedSetting;
 

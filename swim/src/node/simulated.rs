@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use super::Node;
+use crate::agreed_state::{
+    AgreedTiming, Cut, Lineage, Roster, RosterCache, StateUpdate, Version, Voter, Voters,
+};
 use crate::agreement::Replica;
 use crate::base::Time;
 use crate::features::ledgers::{Ledgers, LockLedgers};
-use crate::history::{
-    AgreedTiming, Cut, Lineage, Roster, RosterCache, StateUpdate, Version, Voter, Voters,
-};
 use crate::members::{Record, Records, Statement, Status, Table};
 
 /// What all members know at the start of a simulated cluster that skips joining.
@@ -107,7 +107,7 @@ fn first_view(founder: &Node, table: &Table) -> Arc<Roster> {
     };
     let lineage = Lineage::new(me.instance, &mut founder.shared.rng.clone());
     let mut roster = Roster::genesis(lineage, voter.clone());
-    let changes = table.iter().map(|member| crate::history::Change::Up {
+    let changes = table.iter().map(|member| crate::agreed_state::Change::Up {
         name: member.statement.record.name.clone(),
         instance: member.statement.record.instance,
         removals: 0,

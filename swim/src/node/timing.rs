@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use super::Node;
+use crate::agreed_state::ShortName;
 use crate::agreement::{Input as ToReplica, RecoverError};
 use crate::base::config::TIMING_SETTINGS;
 use crate::base::{ConfigError, LockTiming, ProtocolSettings, Time};
-use crate::history::ShortName;
 use crate::members::Name;
 
 /// One of the settings of which a cluster uses the highest value.

@@ -2,9 +2,9 @@
 
 use std::net::SocketAddr;
 
+use crate::agreed_state::View;
 use crate::agreement::{AskError, Outcome, SaveTicket, Ticket, Write};
 use crate::base::{StreamId, Time, Timers};
-use crate::history::View;
 use crate::members::{Instance, Name};
 use crate::runtime::{KeyReport, KeyTicket};
 use crate::wire::encryption::Keyring;

@@ -7,9 +7,9 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::agreed_state::{ShortName, VoterId};
 use crate::agreement::{Adopted, Applied, Input as ToReplica, Ticket, VisibleState};
 use crate::base::{CallOutcome, OfferId, Role, StreamEnd, StreamId, Token};
-use crate::history::{ShortName, VoterId};
 use crate::members::ring::RingSet;
 use crate::members::{Apps, Attachment, Instance, Loss, Manifest, MemberId, Name, NameHash};
 use crate::runtime::{Answer, EventKind, ProbeFailure, Stop};
@@ -281,7 +281,7 @@ pub(crate) enum Change {
     /// The coordinator may be another one, or this node has begun to decide.
     Coordinator,
     /// The agreed table, or who must store it, may have changed. These rows were just committed.
-    Table(Vec<crate::history::Row>),
+    Table(Vec<crate::agreed_state::Row>),
     /// This node stops deciding, and proposes this successor.
     Resigned(Name),
     /// This member continues as a new instance.

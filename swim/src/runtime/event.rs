@@ -4,12 +4,10 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::agreed_state::{Epoch, Evidence, Verdict, View};
 use crate::base::Time;
-use crate::history::{Epoch, Evidence, Verdict, View};
 use crate::members::{App, Apps, Attachment, Ending, Incarnation, Instance, Name, Tags};
 
-#[doc(hidden)]
-pub use crate::Silence;
 pub use crate::base::state::{ProbeFailure, State};
 
 /// A snapshot of one entry of the member table.

@@ -7,8 +7,8 @@ use std::time::Duration;
 use super::cluster::Cluster;
 use super::drive::SimEvent;
 use super::process::{Input, Launch, Pid};
+use crate::agreed_state::{VoterId, VoterKey};
 use crate::base::Time;
-use crate::history::{VoterId, VoterKey};
 use crate::node::{PersistentState, SaveTicket, Write};
 
 /// Where a process stores its voter state.

@@ -10,6 +10,7 @@ use super::disks::Keeping;
 use super::gate::Gate;
 use super::lateness::Lateness;
 use super::streams::{Connection, Side};
+use crate::agreed_state::Lineage;
 use crate::base::{Config, Time};
 use crate::features::calls::CallUpdate;
 use crate::features::latency::{LatencyRow, LatencyTicket};
@@ -20,7 +21,6 @@ use crate::features::locks::{
 use crate::features::shards::{
     ShardAnswer, ShardChange, ShardError, ShardTicket, WorkerId, WorkerUpdate,
 };
-use crate::history::Lineage;
 use crate::members::{Instance, Name, Tags};
 use crate::node::{Answer, KeyTicket, Node, SaveTicket, Stop, StreamEnd, StreamId, Ticket};
 use crate::runtime::Event;

@@ -5,8 +5,8 @@ use super::{
     CallMessage, ClusterNameHash, CoordinatorMessage, Datagram, DropReason, Entry, Frame,
     FrameReader, Header, Message, Update, decode, encode_frame, encode_head, encode_update,
 };
+use crate::agreed_state::{Change, Cut, RosterCache, Voters};
 use crate::base::limits;
-use crate::history::{Change, Cut, RosterCache, Voters};
 use crate::members::{NameRef, Record, RecordRef};
 
 /// Decodes a datagram, and asserts that it is within the limits and round-trips.

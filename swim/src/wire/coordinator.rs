@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
+use crate::agreed_state::{Finding, MessageId, Signature, View};
 use crate::base::{ProbeFailure, bounded};
-use crate::history::{Finding, MessageId, Signature, View};
 use crate::members::{Instance, Name};
 
 /// A message about verdicts, views or consensus.

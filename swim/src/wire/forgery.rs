@@ -1,8 +1,8 @@
 //! False messages that a holder of the cluster key can send about a member. Tests use them to check
 //! that the member survives.
 
+use crate::agreed_state::{Change, Cut, Finding, Lineage, SignedHash, View, VoterKey};
 use crate::base::ProbeFailure;
-use crate::history::{Change, Cut, Finding, Lineage, SignedHash, View, VoterKey};
 use crate::members::{Incarnation, Instance, Name, Status};
 use crate::wire::{CoordinatorMessage, Message, Update};
 

@@ -16,11 +16,11 @@ use super::kind::{
 };
 use super::message::{Entry, LineageHash, Refusal, ViewHeader};
 use super::wiped::Wiped;
-use crate::base::bounded::at_most;
-use crate::base::{Fields, limits};
-use crate::history::{
+use crate::agreed_state::{
     Lineage, MessageId, Removal, RosterCache, RosterEntry, RosterHead, Signature, Signed, View,
 };
+use crate::base::bounded::at_most;
+use crate::base::{Fields, limits};
 use crate::members::{Instance, Name, Record, RecordRef};
 
 /// A frame on a stream. `R` is an owned record for sending, and a borrowed one for receiving.

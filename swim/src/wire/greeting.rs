@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 use serde::{Deserialize, Serialize};
 
 use super::{LineageHash, ViewHeader};
+use crate::agreed_state::Lineage;
 use crate::base::Field;
-use crate::history::Lineage;
 use crate::members::{Instance, Name};
 
 /// The first frame of a stream.

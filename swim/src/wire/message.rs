@@ -8,9 +8,9 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::calls::CallPart;
 use super::coordinator::CoordinatorMessage;
+use crate::agreed_state::{Lineage, View};
 use crate::base::bounded::at_most;
 use crate::base::limits;
-use crate::history::{Lineage, View};
 use crate::members::{
     Incarnation, Instance, Name, NameHash, NameRef, Rank, Record, RecordRef, Status,
 };

@@ -15,8 +15,8 @@ use super::{
     ClusterNameHash, DropReason, Entry, Frame, FrameReader, Header, Message, Update, decode,
     encode_frame, encode_update,
 };
+use crate::agreed_state::{Change, Cut, VoterId, Voters};
 use crate::base::limits;
-use crate::history::{Change, Cut, VoterId, Voters};
 use crate::members::{
     Apps, Incarnation, Instance, Name, Record, Status, Tags, fullest_apps, some_apps,
 };

@@ -11,8 +11,8 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::message::{ConsensusMessage, Facts, Trailer};
 use super::{Consensus, Output, paxos};
+use crate::agreed_state::LogEntry;
 use crate::base::Time;
-use crate::history::LogEntry;
 
 /// The end of a log that a message carries, and the ballot under which that log was accepted.
 fn suffix_in(message: &ConsensusMessage) -> Option<(&LogSync<LogEntry>, Ballot)> {

@@ -10,7 +10,7 @@ use omnipaxos::util::LogSync;
 use serde::{Deserialize, Serialize};
 
 use super::storage::LONGEST;
-use crate::history::LogEntry;
+use crate::agreed_state::LogEntry;
 use crate::wire::DropReason;
 
 /// A message between two voters of one configuration.

@@ -32,9 +32,9 @@ use omnipaxos::messages::ballot_leader_election::HeartbeatMsg;
 use omnipaxos::messages::sequence_paxos::PaxosMsg;
 use omnipaxos::{ClusterConfig, OmniPaxos, OmniPaxosConfig, ServerConfig};
 
+use crate::agreed_state::{Cut, Format, LogEntry, MessageId, Voter, Voters};
 use crate::base::config::shortest_lease;
 use crate::base::{Time, limits};
-use crate::history::{Cut, Format, LogEntry, MessageId, Voter, Voters};
 use crate::members::Instance;
 use crate::wire::DropReason;
 use durability::Durability;

@@ -6,9 +6,9 @@ use omnipaxos::messages::ballot_leader_election::HeartbeatMsg;
 
 use super::message::{ConsensusMessage, Trailer};
 use super::{Consensus, VoterNumber};
+use crate::agreed_state::LogEntry;
 use crate::agreement::Write;
 use crate::base::{Time, limits};
-use crate::history::LogEntry;
 
 /// A message to another voter.
 #[derive(Clone, Debug, PartialEq)]

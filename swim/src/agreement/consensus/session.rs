@@ -7,7 +7,7 @@
 //! `omnipaxos` numbers the leader's messages and repeats its requests, and a voter that lacks
 //! entries asks for them (`Consensus::on_ask`).
 
-use crate::history::MessageId;
+use crate::agreed_state::MessageId;
 use crate::members::Instance;
 
 /// The latest messages received from one voter.

@@ -8,10 +8,10 @@ use std::time::Duration;
 use omnipaxos::ballot_leader_election::Ballot;
 use omnipaxos::storage::{Entry, NoSnapshot, StopSign, Storage, StorageOp, StorageResult};
 
+use crate::agreed_state::LogEntry;
 use crate::agreement::Write;
 use crate::base::config::longest_under;
 use crate::base::{Time, limits};
-use crate::history::LogEntry;
 
 impl Entry for LogEntry {
     type Snapshot = NoSnapshot;

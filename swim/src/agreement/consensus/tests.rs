@@ -14,9 +14,9 @@ use std::time::Duration;
 
 use super::message::ConsensusMessage;
 use super::{Consensus, ConsensusSettings, Output, VoterNumber};
+use crate::agreed_state::{Cut, Epoch, Leader, LogEntry, MessageId, Voter, VoterId, Voters};
 use crate::agreement::Write;
 use crate::base::Time;
-use crate::history::{Cut, Epoch, Leader, LogEntry, MessageId, Voter, VoterId, Voters};
 use crate::members::{Instance, Name};
 use random::Faults;
 

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use super::{ActiveTerm, Window};
+use crate::agreed_state::Change;
 use crate::agreement::{Output, RoleContext, Timer};
 use crate::base::ProbeFailure;
-use crate::history::Change;
 use crate::members::{Instance, Name, Status};
 
 /// How long a new member waits for others to be admitted with it (design: Dissemination).

@@ -2,9 +2,9 @@
 //! Epochs).
 
 use super::{ActiveTerm, Coordinator};
+use crate::agreed_state::{Cut, Epoch, Leader, Roster, StateUpdate};
 use crate::agreement::{Learner, LocalVoter, NodeState, RoleContext};
 use crate::base::{Time, limits};
-use crate::history::{Cut, Epoch, Leader, Roster, StateUpdate};
 use crate::members::{Instance, Name};
 
 /// What this node knows about epochs, beyond the current one.

@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::ActiveTerm;
+use crate::agreed_state::is_alone;
 use crate::agreement::{Output, RoleContext};
 use crate::base::Time;
-use crate::history::is_alone;
 use crate::members::Name;
 use crate::wire::LineageHash;
 

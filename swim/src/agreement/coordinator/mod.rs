@@ -33,10 +33,10 @@ use self::term::all_names;
 use self::timing::TimingReview;
 use self::version::VersionReview;
 use self::voter_change::VotersChecked;
+use crate::agreed_state::{Change, Epoch, OpenCase, TableChange};
 use crate::agreement::{Learner, LocalVoter, NodeState, Output, RoleContext, Timer};
 use crate::base::config::nominal_lease;
 use crate::base::{Time, limits};
-use crate::history::{Change, Epoch, OpenCase, TableChange};
 use crate::members::{Instance, Name};
 
 pub(crate) use arbitration::FIRST_REPORTERS;

@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use super::ActiveTerm;
 use super::arbitration::{Ruling, removals_after};
-use crate::agreement::{LocalVoter, NodeState, RoleContext};
-use crate::base::limits;
-use crate::history::{
+use crate::agreed_state::{
     Change, Cut, Evidence, History, Impairment, Reason, ShortName, StateUpdate, is_note,
 };
+use crate::agreement::{LocalVoter, NodeState, RoleContext};
+use crate::base::limits;
 use crate::members::{Instance, Name, Status};
 
 /// The space that is left in a cut.

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use super::ActiveTerm;
 use super::arbitration::{Order, ProbePlan, Report, Ruling};
+use crate::agreed_state::{Change, Evidence, Finding, Reason};
 use crate::agreement::{Output, RoleContext, Timer};
 use crate::base::ProbeFailure;
-use crate::history::{Change, Evidence, Finding, Reason};
 use crate::members::{Instance, Name, Status};
 use crate::wire::{CoordinatorMessage, Reply};
 

@@ -1,9 +1,9 @@
 //! Decides which removed members are not expected back (design: Retirement).
 
 use super::ActiveTerm;
+use crate::agreed_state::Change;
 use crate::agreement::NodeState;
 use crate::base::limits;
-use crate::history::Change;
 use crate::members::{Instance, Intent, Name};
 
 impl ActiveTerm<'_> {

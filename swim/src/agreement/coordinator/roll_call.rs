@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::history_check::PROBE_INTERVAL;
+use crate::agreed_state::Voter;
 use crate::agreement::{Output, RoleContext};
 use crate::base::Time;
-use crate::history::Voter;
 use crate::members::Name;
 
 /// An answer counts for this long, and for the slowest round trip.

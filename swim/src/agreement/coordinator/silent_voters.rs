@@ -4,9 +4,9 @@
 use std::time::Duration;
 
 use super::ActiveTerm;
+use crate::agreed_state::{Voter, VoterId};
 use crate::agreement::{LocalVoter, NodeState, VoterNumber};
 use crate::base::config::nominal_lease;
-use crate::history::{Voter, VoterId};
 
 /// How long grants must be overdue. A voter that has really failed is detected sooner.
 const CONFIRMED_AFTER: Duration = Duration::from_secs(5);

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use super::voter_change::VotersChecked;
 use super::{ActiveTerm, Coordinator};
+use crate::agreed_state::{LogEntry, Revision, TableChange, Voter, VoterId};
 use crate::agreement::{Learner, LocalVoter, Output, RoleContext};
 use crate::base::Time;
-use crate::history::{LogEntry, Revision, TableChange, Voter, VoterId};
 use crate::members::Name;
 
 /// How long a change waits for the next voters, whose copies it would make outdated.

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::ActiveTerm;
+use crate::agreed_state::{Change, Transition, Verdict};
 use crate::agreement::{Learner, LocalVoter, NodeState, RoleContext, Timer};
-use crate::history::{Change, Transition, Verdict};
 use crate::members::{Instance, Name, Status};
 
 impl ActiveTerm<'_> {

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::ActiveTerm;
+use crate::agreed_state::{AgreedTiming, Change, Reason, Roster, ShortName, View};
 use crate::agreement::{LocalVoter, NodeState};
 use crate::base::config::Timing;
 use crate::base::{Time, limits};
-use crate::history::{AgreedTiming, Change, Reason, Roster, ShortName, View};
 use crate::members::Name;
 
 /// The shortest interval between two checks whether longer leases have ended.

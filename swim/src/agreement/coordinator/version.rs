@@ -2,9 +2,9 @@
 
 use super::ActiveTerm;
 use super::admission::UNKNOWN_MEMBER_WAIT;
+use crate::agreed_state::{Version, View};
 use crate::agreement::NodeState;
 use crate::base::{Time, limits};
-use crate::history::{Version, View};
 use crate::members::{Name, Status};
 use crate::wire::Reply;
 

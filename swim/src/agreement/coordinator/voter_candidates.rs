@@ -6,9 +6,9 @@ use std::time::Duration;
 use super::history_check::Check;
 use super::voter_choice::{Candidate, Presence, Slot, VotersSetting};
 use super::{ActiveTerm, Term};
+use crate::agreed_state::{Roster, ShortName, Verdict, Voter, VoterId};
 use crate::agreement::NodeState;
 use crate::base::{Time, limits};
-use crate::history::{Roster, ShortName, Verdict, Voter, VoterId};
 use crate::members::{Intent, Record, Statement, Status, Tags};
 
 /// How long a member must have been in the view before it can become a voter.

@@ -7,11 +7,11 @@ use super::ActiveTerm;
 use super::history_check::{Check, PROBE_INTERVAL};
 use super::voter_candidates::voters_setting;
 use super::voter_choice::{Slots, choose_voters};
-use crate::agreement::{LocalVoter, NodeState, Output, RoleContext, Timer};
-use crate::base::{Lifecycle, Time};
-use crate::history::{
+use crate::agreed_state::{
     Cut, Leader, ReservedSlots, ShortName, StateUpdate, View, Voter, VoterId, Voters,
 };
+use crate::agreement::{LocalVoter, NodeState, Output, RoleContext, Timer};
+use crate::base::{Lifecycle, Time};
 use crate::members::Name;
 use crate::wire::{LineageHash, ViewHeader};
 

@@ -4,7 +4,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::history::{View, Voter};
+use crate::agreed_state::{View, Voter};
 use crate::members::Name;
 
 /// The number of slots that failures never reduce.

@@ -3,8 +3,8 @@
 use super::Learner;
 use super::quorum::VoteStatus;
 use super::transfer::encode_roster;
+use crate::agreed_state::{Roster, Signature, SignedHash, VoterId};
 use crate::agreement::RoleContext;
-use crate::history::{Roster, Signature, SignedHash, VoterId};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Adoption {

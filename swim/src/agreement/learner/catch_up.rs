@@ -6,9 +6,9 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::Learner;
+use crate::agreed_state::{Lineage, Signed, View, is_alone};
 use crate::agreement::{NodeState, Output, RoleContext};
 use crate::base::{StreamId, Time, limits};
-use crate::history::{Lineage, Signed, View, is_alone};
 use crate::members::{Name, Status};
 use crate::wire::LineageHash;
 use crate::wire::rates::RateKey;
@@ -175,7 +175,10 @@ impl Learner {
     /// admits only members that have shown that they are in no other. Returns a member that
     /// the coordinator should review.
     pub(crate) fn note_lineage(&mut self, lineage_hash: LineageHash, from: &str) -> Option<Name> {
-        let roster = self.history.as_ref().map(crate::history::History::roster);
+        let roster = self
+            .history
+            .as_ref()
+            .map(crate::agreed_state::History::roster);
         let lineages = &mut self.catch_up_state.lineages;
         if roster.is_some_and(|roster| !is_alone(roster)) {
             lineages.clear();

@@ -18,12 +18,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use self::catch_up::CatchUpState;
-use crate::agreement::RoleContext;
-use crate::base::Time;
-use crate::history::{
+use crate::agreed_state::{
     AgreedTiming, Epoch, History, Lineage, Roster, RosterCache, Signature, SignedHash, View,
     VoterKey,
 };
+use crate::agreement::RoleContext;
+use crate::base::Time;
 use crate::wire::LineageHash;
 
 pub(crate) use adoption::Adoption;

@@ -9,8 +9,8 @@
 
 use super::quorum::VoteStatus;
 use super::{Encounter, Learner};
+use crate::agreed_state::{Meeting, Roster};
 use crate::agreement::{NodeState, Quorum, SeedHosts};
-use crate::history::{Meeting, Roster};
 use crate::members::{Record, Status};
 
 /// Whether this instance is a member of the view, or has the storage of one of its voters.

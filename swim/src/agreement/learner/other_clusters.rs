@@ -4,9 +4,9 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::{Learner, VoteStatus};
+use crate::agreed_state::{Lineage, Meeting, Roster, meet, names_clash};
 use crate::agreement::{NodeState, Output, Quorum, RoleContext, Timer};
 use crate::base::Time;
-use crate::history::{Lineage, Meeting, Roster, meet, names_clash};
 use crate::wire::LineageHash;
 
 /// For how many of the intervals at which seeds and lost members are contacted a conflict is

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use super::Learner;
-use crate::agreement::{CaseFile, NodeState, ViewPosition};
-use crate::history::Voter;
+use crate::agreed_state::Voter;
 #[cfg(feature = "sim")]
-use crate::history::{Verdict, View, Voters};
+use crate::agreed_state::{Verdict, View, Voters};
+use crate::agreement::{CaseFile, NodeState, ViewPosition};
 use crate::members::{Instance, Name, Rank, Record, Status};
 
 impl Learner {

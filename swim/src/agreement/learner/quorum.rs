@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use super::Learner;
+use crate::agreed_state::Voter;
 use crate::agreement::{NodeState, Output, Quorum, RoleContext, Timer};
 use crate::base::LockTiming;
-use crate::history::Voter;
 use crate::members::Status;
 
 /// This node's own part in the vote, which decides how soon it would notice a lost quorum.

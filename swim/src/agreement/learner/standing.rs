@@ -3,7 +3,7 @@
 //! It only chooses among members, and has no part in safety.
 
 use super::Learner;
-use crate::history::Verdict;
+use crate::agreed_state::Verdict;
 use crate::members::{Loss, Name, Statement, Status, Table};
 
 /// How well a member can work. The lower of two is the better one.

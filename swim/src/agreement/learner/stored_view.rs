@@ -5,9 +5,9 @@
 use std::time::Duration;
 
 use super::{Learner, VoteStatus};
+use crate::agreed_state::Roster;
 use crate::agreement::{NodeState, RoleContext, Timer};
 use crate::base::Time;
-use crate::history::Roster;
 use crate::wire::ViewHeader;
 
 /// How long a working cluster may take to confirm the view, before a voter is asked for its roster.

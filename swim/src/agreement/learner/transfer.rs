@@ -3,12 +3,12 @@
 use std::net::SocketAddr;
 
 use super::Learner;
-use crate::agreement::RoleContext;
-use crate::base::{Fields, limits};
-use crate::history::{
+use crate::agreed_state::{
     CatchUp, Lineage, Removal, Roster, RosterEntry, RosterHead, Signature, Signed, SignedHash,
     View, VoterKey,
 };
+use crate::agreement::RoleContext;
+use crate::base::{Fields, limits};
 use crate::members::NameHash;
 use crate::wire::rates::RateKey;
 use crate::wire::wiped::Wiped;

@@ -4,8 +4,8 @@
 use std::collections::BTreeSet;
 
 use super::Learner;
+use crate::agreed_state::Version;
 use crate::agreement::NodeState;
-use crate::history::Version;
 use crate::members::{Intent, Name, Profile, Record};
 
 impl Learner {

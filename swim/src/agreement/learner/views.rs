@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use super::Learner;
 use super::quorum::VoteStatus;
+use crate::agreed_state::{History, Roster, Signed, SignedHash, Transition, Verdict};
 use crate::agreement::{Adopted, Applied, NodeState, RoleContext, VisibleState};
-use crate::history::{History, Roster, Signed, SignedHash, Transition, Verdict};
 
 impl Learner {
     /// The encoding of a cut that another member sent. `None` if it cannot be the next cut, or if

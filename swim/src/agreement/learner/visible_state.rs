@@ -1,9 +1,9 @@
 //! The state of a member as clients see it, with its verdict taken into account.
 
 use super::Learner;
+use crate::agreed_state::{History, Impairment, Verdict};
 use crate::agreement::{NodeState, VisibleState};
 use crate::base::State;
-use crate::history::{History, Impairment, Verdict};
 use crate::members::{Instance, Member, MemberId};
 
 impl Learner {

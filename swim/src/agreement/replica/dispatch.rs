@@ -5,9 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::Replica;
+use crate::agreed_state::{
+    Cut, Finding, Lineage, MessageId, Roster, Signature, Signed, View, VoterId,
+};
 use crate::agreement::{Encounter, Output, RoleContext, SaveTicket, Ticket, Timer};
 use crate::base::{ProbeFailure, StreamId};
-use crate::history::{Cut, Finding, Lineage, MessageId, Roster, Signature, Signed, View, VoterId};
 use crate::members::{Instance, Name, NameHash};
 use crate::wire::{CoordinatorMessage, CoordinatorRequest, LineageHash, ViewHeader};
 

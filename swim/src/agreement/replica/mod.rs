@@ -11,12 +11,12 @@ use std::net::SocketAddr;
 use std::ops::Deref;
 use std::sync::Arc;
 
+use crate::agreed_state::{Cut, Signed, SignedHash, Transition, View};
 use crate::agreement::{
     ActiveTerm, Agenda, Client, Coordinator, Formation, Learner, LocalVoter, NewError, Output,
     Participation, Performed, PersistentState, RoleContext,
 };
 use crate::base::Time;
-use crate::history::{Cut, Signed, SignedHash, Transition, View};
 
 pub(crate) use dispatch::Input;
 pub(crate) use table::TableInput;
@@ -232,7 +232,7 @@ impl Replica {
     /// Starts in a history that all members of a simulation share.
     pub(crate) fn start_with(
         &mut self,
-        roster: Arc<crate::history::Roster>,
+        roster: Arc<crate::agreed_state::Roster>,
         cx: &mut RoleContext<'_>,
     ) {
         self.learner.begin_history(roster);
@@ -253,7 +253,7 @@ impl Replica {
 
     pub(crate) fn apply_unsigned(&mut self, cut: Cut, cx: &mut RoleContext<'_>) {
         let bytes = cut.encoded();
-        let signed = (Arc::new(cut), crate::history::Signature::invalid());
+        let signed = (Arc::new(cut), crate::agreed_state::Signature::invalid());
         self.apply(&signed, &bytes, cx);
     }
 

@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::Replica;
+use crate::agreed_state::{AgreedTiming, Epoch, Lineage, Roster, Signature, View, Voter, VoterId};
 use crate::agreement::coordinator::vacancy;
 use crate::agreement::{Adoption, NodeState, Output, Quorum, RecoverError, RoleContext, Timer};
 use crate::base::limits;
-use crate::history::{AgreedTiming, Epoch, Lineage, Roster, Signature, View, Voter, VoterId};
 use crate::members::{Name, Profile, Status};
 use crate::wire::CoordinatorMessage;
 

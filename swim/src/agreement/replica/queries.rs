@@ -1,9 +1,9 @@
 //! The queries that involve several roles.
 
 use super::Replica;
+use crate::agreed_state::{Lineage, View, VoterId};
 use crate::agreement::{Agreement, Coordinator, Formation, LocalVoter, NodeState, Quorum, Role};
 use crate::base::{Lifecycle, limits};
-use crate::history::{Lineage, View, VoterId};
 use crate::members::{Instance, Name, Record, Status};
 use crate::wire::ViewHeader;
 use crate::wire::wiped::Wiped;

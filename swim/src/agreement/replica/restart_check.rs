@@ -6,9 +6,9 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::Replica;
+use crate::agreed_state::Roster;
 use crate::agreement::{RoleContext, Timer};
 use crate::base::Time;
-use crate::history::Roster;
 use crate::wire::ViewHeader;
 
 /// The limits of the wait for an answer. It is a quarter of the outage tolerance, because no lease

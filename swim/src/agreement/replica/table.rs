@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use super::Replica;
+use crate::agreed_state::{Revision, TableChange, Voter};
 use crate::agreement::{AgreedTable, Output, RoleContext, TableCopy};
 use crate::base::Time;
-use crate::history::{Revision, TableChange, Voter};
 
 #[derive(Debug)]
 pub(crate) enum TableInput {

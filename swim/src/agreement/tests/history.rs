@@ -1,6 +1,6 @@
 use super::*;
+use crate::agreed_state::{CatchUp, History, Signature, StateUpdate, Version};
 use crate::base::{Time, limits};
-use crate::history::{CatchUp, History, Signature, StateUpdate, Version};
 
 fn history() -> History {
     History::new(genesis())

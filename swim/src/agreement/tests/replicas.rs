@@ -6,12 +6,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::name;
+use crate::agreed_state::{Finding, key_of};
 use crate::agreement::{
     Agenda, Input, NodeState, Output, PersistentState, Quorum, Replica, RoleContext, RosterParts,
     SeedHosts,
 };
 use crate::base::{Lifecycle, ProbeFailure, ProtocolSettings, Rng, StreamId, Time};
-use crate::history::{Finding, key_of};
 use crate::members::{Apps, Incarnation, Instance, Name, Record, Statement, Status, Table, Tags};
 use crate::wire::encryption::Crypto;
 use crate::wire::rates::RateLimiter;

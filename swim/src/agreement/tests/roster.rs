@@ -1,6 +1,6 @@
 use super::*;
+use crate::agreed_state::RosterEntry;
 use crate::base::limits;
-use crate::history::RosterEntry;
 
 /// Formats a roster: members with their instance and `!` if degraded, then removals with verdicts.
 fn describe(roster: &Roster) -> String {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::{LINEAGE, cut, name, roster_of, up};
-use crate::history::{
+use crate::agreed_state::{
     Change, Cut, CutBatch, Roster, RosterCache, Signature, SignedHash, View, key_of,
 };
 

@@ -1,8 +1,8 @@
 use proptest::prelude::*;
 
 use super::*;
+use crate::agreed_state::{CatchUp, History, Signature};
 use crate::base::{Time, limits};
-use crate::history::{CatchUp, History, Signature};
 
 /// Uses few names and instances, so that changes often collide.
 fn any_change() -> impl Strategy<Value = Change> {

@@ -1,9 +1,9 @@
 //! The agreed state at each cluster version, and the fields of a later release.
 
 use super::*;
+use crate::agreed_state::{AgreedTiming, ShortName, StateUpdate, Version};
 use crate::base::config::Timing;
 use crate::base::{Field, Fields, limits};
-use crate::history::{AgreedTiming, ShortName, StateUpdate, Version};
 
 fn set_version(roster: &mut Roster, number: u8, is_held: bool) {
     let update = StateUpdate {
@@ -16,7 +16,7 @@ fn set_version(roster: &mut Roster, number: u8, is_held: bool) {
 fn full_update() -> StateUpdate {
     StateUpdate {
         version: None,
-        table: Some(crate::history::Revision {
+        table: Some(crate::agreed_state::Revision {
             epoch: crate::Epoch(u64::MAX),
             number: u64::MAX,
         }),

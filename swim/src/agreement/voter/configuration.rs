@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use super::storage::CONSENSUS;
 use super::{LocalVoter, Participation};
+use crate::agreed_state::{Cut, LogEntry, TableChange, View, Voter, VoterId, Voters};
 use crate::agreement::consensus::Output as ConsensusOutput;
 use crate::agreement::{
     Consensus, ConsensusSettings, Learner, NodeState, RoleContext, Timer, VoterNumber, Write,
 };
 use crate::base::{Lifecycle, LockTiming, Time, limits};
-use crate::history::{Cut, LogEntry, TableChange, View, Voter, VoterId, Voters};
 use crate::members::{Instance, Name};
 
 /// This node's part in one configuration of voters.

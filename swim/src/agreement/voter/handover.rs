@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use super::LocalVoter;
+use crate::agreed_state::{Verdict, View, VoterId, VoterKey};
 use crate::agreement::{Learner, NodeState, Output, RoleContext};
 use crate::base::{Lifecycle, Time};
-use crate::history::{Verdict, View, VoterId, VoterKey};
 use crate::members::{Name, Record, Status};
 
 /// Tracks which of the new voters know the configuration that was committed as this node left.

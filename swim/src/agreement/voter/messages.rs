@@ -7,9 +7,9 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use super::LocalVoter;
+use crate::agreed_state::{MessageId, Signature, SignedHash, VoterId};
 use crate::agreement::{Learner, Outgoing, Output, RoleContext, VoterNumber};
 use crate::base::{StreamId, limits};
-use crate::history::{MessageId, Signature, SignedHash, VoterId};
 use crate::members::NameHash;
 use crate::wire::{
     ConsensusHead, CoordinatorMessage, DropReason, Frame, LineageHash, encode_frame,

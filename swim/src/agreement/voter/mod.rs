@@ -13,8 +13,8 @@ use self::configuration::Voting;
 use self::handover::Handover;
 use self::messages::Outbox;
 use self::storage::Saves;
+use crate::agreed_state::{Lineage, Roster, View, VoterId, VoterKey};
 use crate::agreement::{NodeState, PersistentState, VoteStatus};
-use crate::history::{Lineage, Roster, View, VoterId, VoterKey};
 use crate::wire::encryption::Windows;
 
 pub(crate) use configuration::Performed;

@@ -9,13 +9,13 @@ use super::records::{RECORD, StoredRecords};
 use super::storage_failure::Retries;
 use super::table::{AgreedTable, TABLE};
 use super::{LocalVoter, Participation};
+use crate::agreed_state::{Format, Lineage, Roster, Version, Voter, VoterId, VoterKey};
 use crate::agreement::learner::{decode_roster, encode_roster};
 use crate::agreement::{
     Consensus, LEASE, Learner, NewError, NodeState, Output, PersistentState, RoleContext,
     SaveTicket, StoredError, Timer, Write,
 };
 use crate::base::{Time, limits};
-use crate::history::{Format, Lineage, Roster, Version, Voter, VoterId, VoterKey};
 use crate::members::{Instance, Name};
 use crate::wire::is_reachable;
 

@@ -7,9 +7,9 @@
 use std::time::Duration;
 
 use super::{LocalVoter, Participation};
+use crate::agreed_state::{VoterId, VoterKey};
 use crate::agreement::{Learner, Output, RoleContext, SaveTicket, Timer};
 use crate::base::Time;
-use crate::history::{VoterId, VoterKey};
 
 /// The pause before each attempt. It doubles each time that the disk fails again soon after it
 /// recovered, so that an unreliable disk does not keep changing the voters.

@@ -2,8 +2,8 @@
 //! continues with a new one, as a wiped host would (design: Unverified rosters).
 
 use super::{LocalVoter, Participation};
+use crate::agreed_state::{Roster, VoterId, VoterKey};
 use crate::agreement::{Learner, Output, RoleContext, Timer};
-use crate::history::{Roster, VoterId, VoterKey};
 
 impl LocalVoter {
     pub(crate) fn is_unverified(&self) -> bool {

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::time::Duration;
 
+use crate::agreed_state::{Lineage, Revision, Roster, Row, RowKey, TableChange};
 use crate::agreement::Write;
 use crate::base::Time;
-use crate::history::{Lineage, Revision, Roster, Row, RowKey, TableChange};
 use crate::members::Name;
 
 /// The key of the revision and the clock, and the prefix of the rows' keys.

@@ -9,8 +9,6 @@ mod papers;
 mod timing;
 mod tolerance;
 
-#[doc(hidden)]
-pub use crate::{Parts, Tell};
 pub(crate) use lease_timing::{
     LockTiming, is_short_lease, longest_under, nominal_lease, shortest_lease,
 };

@@ -9,12 +9,7 @@
 //! assert_eq!(Name::new(&long), Err(NameError::TooLong(long.len())));
 //! ```
 
-mod deprecated;
-
 use std::time::Duration;
-
-#[allow(deprecated, reason = "programs may still use them")]
-pub use deprecated::*;
 
 /// The latest protocol version. Each release that adds a message increments it.
 pub const PROTOCOL: u8 = 10;

@@ -14,9 +14,9 @@ mod urgent;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
+use crate::agreed_state::Verdict;
 use crate::agreement::Ticket;
 use crate::base::{Role, StreamId, Token, limits};
-use crate::history::Verdict;
 use crate::members::{Instance, Name};
 use crate::runtime::{Change, Deadline, StreamEvent};
 use crate::wire::{CallMessage, Frame};

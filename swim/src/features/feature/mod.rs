@@ -14,9 +14,9 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::agreed_state::Leader;
 use crate::agreement::{Input as ToReplica, Ticket};
 use crate::base::{Binding, CallOutcome, Fields, OfferId, Time, Token};
-use crate::history::Leader;
 use crate::members::{Instance, Name};
 use crate::runtime::{Change, Deadline, Request, Sender, ToFeatures, Topic, Urgency};
 use crate::wire::CoordinatorRequest;

@@ -4,10 +4,10 @@ use std::ops::{Deref, DerefMut};
 use std::time::Duration;
 
 use super::{DRIFT_DIVISOR, RESPONSE_TIMEOUT, Requester, millis};
+use crate::agreed_state::Epoch;
 use crate::agreement::{Input as ToReplica, LockLimits};
 use crate::base::{LockTiming, Time, limits};
 use crate::features::feature::FeatureContext;
-use crate::history::Epoch;
 use crate::members::{Instance, Name};
 use crate::runtime::Urgency;
 

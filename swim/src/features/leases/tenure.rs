@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::{Leading, LeaseContext};
+use crate::agreed_state::Epoch;
 use crate::base::{Time, Token};
-use crate::history::Epoch;
 
 /// The number of tokens per epoch. A cluster's first epoch is the Unix time in seconds, and there
 /// is at most one epoch per second, so tokens start at the Unix time in microseconds.

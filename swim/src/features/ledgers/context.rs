@@ -5,9 +5,9 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::search::NEAREST;
 use super::{Holder, LedgerId};
+use crate::agreed_state::RosterEntry;
 use crate::agreement::Attendance;
 use crate::features::feature::FeatureContext;
-use crate::history::RosterEntry;
 use crate::members::{Instance, Name, Status};
 
 impl FeatureContext<'_> {

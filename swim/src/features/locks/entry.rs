@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Token;
 use super::message::{OperationId, Pause, decode};
-use crate::history::Row;
+use crate::agreed_state::Row;
 use crate::members::Name;
 
 /// A pause, move, revocation or cron run that the voters have committed; see the example of

@@ -9,12 +9,12 @@ use super::{
     Deferral, LockEnding, LockEntry, LockHolder, LostCause, PastHolder, RecordAnswer,
     RecordRequest, RunDecision, RunOutcome, Token, WaiterStanding,
 };
+use crate::agreed_state::Epoch;
 use crate::base::bounded::at_most;
 use crate::base::{CallOutcome, Field, Fields, Retired, limits};
 pub(crate) use crate::features::feature::{decode, encode};
 pub(crate) use crate::features::leases::Requester;
 use crate::features::leases::{Failure, millis, one_line};
-use crate::history::Epoch;
 use crate::members::{Instance, Name};
 
 /// A request from a member to the coordinator, or from the coordinator to a member.

@@ -6,10 +6,10 @@ use std::time::Duration;
 use super::Token;
 use super::entry::{Kind, Stored};
 use super::message::Pause;
+use crate::agreed_state::Lineage;
 use crate::agreement::Replica;
 use crate::base::{Time, limits};
 use crate::features::leases::LeaseContext;
-use crate::history::Lineage;
 use crate::members::Name;
 
 #[derive(Clone, Debug, Default)]

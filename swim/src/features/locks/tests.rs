@@ -11,9 +11,9 @@ use super::{
     Deferral, LockEnding, LockEntry, LockEntryKind, LockHolder, LostCause, PastHolder, RunDecision,
     RunOutcome, Token, WaiterStanding,
 };
+use crate::agreed_state::{Epoch, LogEntry, Revision, Row, TableChange};
 use crate::base::{Fields, limits};
 use crate::features::leases::{Failure, FailureKind};
-use crate::history::{Epoch, LogEntry, Revision, Row, TableChange};
 use crate::members::{Instance, Name};
 
 mod order;

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use super::message::{Change, Page, Request, Response, Scope};
 use super::{LockChange, LockUpdate, Token};
+use crate::agreed_state::Epoch;
 use crate::agreement::Ticket;
 use crate::base::Time;
 use crate::features::calls::CallOutcome;
 use crate::features::leases::{LeaseContext, LongPoll, POLL_TIMEOUT, RETRY};
-use crate::history::Epoch;
 use crate::members::Name;
 use crate::runtime::Deadline;
 

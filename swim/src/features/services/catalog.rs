@@ -10,10 +10,10 @@ use super::basis::{Basis, Condition};
 use super::endpoint::{Endpoint, Listing, ServiceUpdate};
 use super::index::{Extent, Index};
 use super::published::{Published, is_over};
+use crate::agreed_state::ShortName;
 use crate::agreement::{Attendance, Quorum, Standing};
 use crate::base::{LockTiming, Time, Timers, limits};
 use crate::features::feature::FeatureContext;
-use crate::history::ShortName;
 use crate::members::{Manifest, Name};
 use crate::runtime::ToMembership;
 

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use super::basis::{Basis, Condition};
 use super::endpoint::Endpoint;
+use crate::agreed_state::{Evidence, Finding, Reason, Verdict};
 use crate::base::{ProbeFailure, Time, limits};
 use crate::features::feature::FeatureContext;
-use crate::history::{Evidence, Finding, Reason, Verdict};
 use crate::members::{AppState, Apps, Manifest, Record, SlotState, Statement, Status};
 
 #[derive(Debug)]
@@ -261,7 +261,7 @@ fn shows_that_host_is_up(evidence: &Evidence) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::Testimony;
+    use crate::agreed_state::Testimony;
     use crate::members::Name;
 
     fn is_host_up(silences: &[ProbeFailure]) -> bool {

@@ -7,11 +7,11 @@ use super::message::{Failed, Report, Request, Reservation, Response, Room, Statu
 use super::spread::Extras;
 use super::table::{IDLE_KEPT, Table};
 use super::{ShardCause, Shards, Timer, WorkerId, notify};
+use crate::agreed_state::Epoch;
 use crate::agreement::Input as ToReplica;
 use crate::base::{Time, limits};
 use crate::features::feature::encode;
 use crate::features::leases::{LeaseContext, RETRY, Requester, millis};
-use crate::history::Epoch;
 use crate::members::Name;
 
 /// How long the previous coordinator's reservations are kept for groups that have not reported.

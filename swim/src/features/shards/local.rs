@@ -8,9 +8,9 @@ use super::{
     NewWorker, ShardCause, ShardError, ShardLimit, Shards, Timer, WaitReason, WorkerId,
     WorkerSecret, WorkerUpdate,
 };
+use crate::agreed_state::Epoch;
 use crate::base::{Time, Token, limits};
 use crate::features::leases::{Failure, FailureKind, Lease, LeaseContext, RESPONSE_TIMEOUT};
-use crate::history::Epoch;
 use crate::members::{Instance, Name};
 
 #[derive(Debug, Default)]

@@ -6,11 +6,11 @@ use serde::{Deserialize, Serialize};
 use super::{
     FailingShard, ShardAnswer, ShardCause, ShardLimit, ShardOwner, ShardQuery, WaitReason, WorkerId,
 };
+use crate::agreed_state::Epoch;
 use crate::base::bounded::at_most;
 use crate::base::{Field, Retired, Token, limits};
 pub(super) use crate::features::leases::Room;
 use crate::features::leases::{Failure, Requester};
-use crate::history::Epoch;
 use crate::members::Name;
 
 const SHARDS: usize = limits::GROUP_SHARDS as usize;

@@ -30,12 +30,12 @@ mod tests;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
+use crate::agreed_state::Epoch;
 use crate::agreement::Ticket;
 use crate::base::{Binding, Fields, Time, Timers, Token};
 use crate::features::calls::CallOutcome;
 use crate::features::feature::{Feature, FeatureContext, decode, encode};
 use crate::features::leases::{FailureKind, LeaseContext, RELEASE_TIME, RESPONSE_TIMEOUT};
-use crate::history::Epoch;
 use crate::members::{Instance, Name};
 use crate::runtime::{Change, Deadline, Sender, Topic};
 use exchange::SentReport;

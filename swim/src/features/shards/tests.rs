@@ -7,10 +7,10 @@ use super::{
     FailingShard, GroupTable, GroupTotals, PastOwner, ShardAnswer, ShardCause, ShardInfo,
     ShardLimit, ShardOwner, ShardQuery, ShardState, WaitReason, WorkerId, WorkerInfo,
 };
+use crate::agreed_state::Epoch;
 use crate::base::{Token, limits};
 use crate::features::feature::{decode, encode};
 use crate::features::leases::{Failure, FailureKind, Requester};
-use crate::history::Epoch;
 use crate::members::{Instance, Name};
 
 mod coordinator;

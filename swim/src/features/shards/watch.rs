@@ -8,11 +8,11 @@ use std::time::Duration;
 use super::message::{Change, Request, Response, Room};
 use super::table::Table;
 use super::{Purpose, ShardCause, ShardChange, ShardOwner, Shards, Timer};
+use crate::agreed_state::Epoch;
 use crate::base::Token;
 use crate::features::calls::{CallOutcome, OfferId};
 use crate::features::feature::encode;
 use crate::features::leases::{LeaseContext, LongPoll, POLL_TIMEOUT, RETRY};
-use crate::history::Epoch;
 use crate::members::Name;
 
 pub(super) type Watching = LongPoll<Owners>;

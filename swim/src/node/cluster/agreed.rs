@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
+use crate::agreed_state::{OpenCase, Roster, RosterEntry};
 use crate::agreement::{
     Agreement, AskError, CaseFile, Input as ToReplica, Quorum, RecoverError, SaveTicket, Ticket,
     ViewPosition,
 };
 use crate::base::Time;
-use crate::history::{OpenCase, Roster, RosterEntry};
 use crate::members::Name;
 use crate::node::Node;
 use crate::runtime::Answer;

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use super::harness::TestNode;
 use super::peers::{Peer, peer};
 use super::{claim, ms, name, secs};
+use crate::agreed_state::{Change, Cut, Evidence, Reason};
 use crate::base::limits;
-use crate::history::{Change, Cut, Evidence, Reason};
 use crate::members::{
     AppError, AppHealth, Apps, Attachment, Ending, Instance, Record, Status, some_apps,
 };

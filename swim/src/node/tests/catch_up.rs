@@ -5,12 +5,12 @@ use std::sync::Arc;
 use super::harness::{TestNode, identity};
 use super::peers::{KNOWS_NO_VIEW, Peer, peer};
 use super::{ms, name, secs};
-use crate::agreement::{encode_roster, encoded_size_bound};
-use crate::base::{Config, limits};
-use crate::history::{
+use crate::agreed_state::{
     Change, Cut, Epoch, Evidence, Leader, Lineage, Reason, Removal, Roster, RosterEntry,
     RosterHead, Signed, SignedHash, Testimony, Verdict, View, Voter, Voters, key_of,
 };
+use crate::agreement::{encode_roster, encoded_size_bound};
+use crate::base::{Config, limits};
 use crate::members::Instance;
 use crate::node::{PersistentState, RecoverError, StreamId};
 use crate::wire::{CoordinatorMessage, Frame, LineageHash, Message, Update, ViewHeader};
@@ -135,8 +135,8 @@ pub(super) fn adopts(
 
 /// The fields of a roster that a member can join.
 pub(super) fn supported_version() -> crate::base::Fields {
-    let update = crate::history::StateUpdate {
-        version: Some(crate::history::Version::OLDEST),
+    let update = crate::agreed_state::StateUpdate {
+        version: Some(crate::agreed_state::Version::OLDEST),
         ..Default::default()
     };
     update.fields()
@@ -444,7 +444,7 @@ fn no_change_exceeds_its_size_bound() {
                 let testimony = Testimony {
                     by: by.clone(),
                     asked: true,
-                    finding: crate::history::Finding::Unreached(crate::ProbeFailure::Replaced),
+                    finding: crate::agreed_state::Finding::Unreached(crate::ProbeFailure::Replaced),
                     after_ms: u32::MAX,
                     weight: 100,
                 };

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use super::harness::{TestNode, address, cluster};
 use super::name;
+use crate::agreed_state::{View, VoterId};
 use crate::base::Time;
-use crate::history::{View, VoterId};
 use crate::members::{Apps, Incarnation, Instance, Record, Tags};
 use crate::node::{Action, Node, StreamEnd, StreamId};
 use crate::wire::{self, Frame, Header, LineageHash, Message, Update, ViewHeader};

@@ -11,13 +11,13 @@ use super::peers::{Peer, peer};
 use super::views::{VIEW, founder, view_header, voting};
 use super::{claim, name, secs};
 use crate::Quorum;
-use crate::agreement::encode_roster;
-use crate::agreement::{Presence, Slot};
-use crate::base::limits;
-use crate::history::{
+use crate::agreed_state::{
     Change, Cut, Lineage, MessageId, Roster, RosterHead, Signature, SignedHash, View, VoterId,
     VoterKey, key_of,
 };
+use crate::agreement::encode_roster;
+use crate::agreement::{Presence, Slot};
+use crate::base::limits;
 use crate::members::{Incarnation, Instance, Record, Status};
 use crate::node::StreamId;
 use crate::wire::{CoordinatorMessage, Frame, LineageHash, Message, Update, ViewHeader};

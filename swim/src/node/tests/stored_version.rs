@@ -5,11 +5,11 @@ use super::harness::{TestNode, address, identity};
 use super::peers::{Network, peer};
 use super::views::LINEAGE;
 use super::{name, secs};
-use crate::agreement::{ROSTER, encode_roster};
-use crate::base::{ProtocolSettings, limits};
-use crate::history::{
+use crate::agreed_state::{
     AgreedTiming, Change, Cut, Roster, StateUpdate, Version, Voter, Voters, key_of,
 };
+use crate::agreement::{ROSTER, encode_roster};
+use crate::base::{ProtocolSettings, limits};
 use crate::members::Instance;
 use crate::wire::{Frame, LineageHash, Message, Versions};
 use crate::{Action, Config, Node, PersistentState, SeedError};

@@ -3,8 +3,8 @@
 use super::harness::{TestNode, identity};
 use super::peers::{Network, Peer, peer};
 use super::{fullest_tags, ms, name, secs};
+use crate::agreed_state::VoterId;
 use crate::base::{Config, limits};
-use crate::history::VoterId;
 use crate::members::{self, Instance, Record, Status, fullest_apps};
 use crate::node::{Action, StreamEnd, StreamId};
 use crate::runtime::ToSync;

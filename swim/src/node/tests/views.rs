@@ -4,11 +4,11 @@ use super::harness::{TestNode, address, identity};
 use super::peers::{Peer, peer};
 use super::{ms, name, secs};
 use crate::Quorum;
-use crate::agreement::{Encounter, Input, ROSTER, encode_roster};
-use crate::base::{Config, Role, limits};
-use crate::history::{
+use crate::agreed_state::{
     Change, Cut, Lineage, Roster, Signature, SignedHash, View, Voter, Voters, key_of,
 };
+use crate::agreement::{Encounter, Input, ROSTER, encode_roster};
+use crate::base::{Config, Role, limits};
 use crate::members::{Instance, Status};
 use crate::node::{PersistentState, RecoverError, StreamEnd, StreamId};
 use crate::runtime::{EventKind, ToMembership};

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use super::probes::{Purpose, Round};
 use super::{Detection, witness};
+use crate::agreed_state::Finding;
 use crate::base::{ProtocolSettings, Time};
-use crate::history::Finding;
 use crate::runtime::{Context, ToMembership};
 use crate::wire::Header;
 

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use super::probes::{Answer, Purpose, Round, Stage, StreamProbe};
 use super::{Detection, Timer, witness};
+use crate::agreed_state::Finding;
 use crate::agreement::Input as ToReplica;
 use crate::base::{NotifySuspects, Role, StreamEnd, StreamId, Time};
-use crate::history::Finding;
 use crate::members::{Name, NameHash, Record, Status};
 use crate::runtime::{Context, ProbeFailure, StreamEvent, ToFeatures, ToMembership, ToSync};
 use crate::wire::updates::Notice;

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use super::probes::{Purpose, Round, Stage, StreamProbe};
 use super::{Detection, Timer};
+use crate::agreed_state::Finding;
 use crate::agreement::Input as ToReplica;
-use crate::history::Finding;
 use crate::members::Name;
 use crate::runtime::{Context, ProbeFailure, WitnessRequest};
 

@@ -11,9 +11,9 @@ use hashbrown::HashSet;
 use super::health_check::CheckResult;
 use super::local_apps::{LocalApps, Registration};
 use super::{Context, Membership, notify_catalog};
+use crate::agreed_state::Verdict;
 use crate::agreement::{Replica, VisibleState};
 use crate::base::Token;
-use crate::history::Verdict;
 use crate::members::{
     AppChange, AppError, AppHealth, Apps, Attachment, Ending, Instance, MemberId, Name, Record,
     ServiceError,

@@ -1,7 +1,7 @@
 //! The events that follow from a change of a member's entry.
 
 use super::{Context, Membership, apps, with_verdict};
-use crate::history::{Verdict, View};
+use crate::agreed_state::{Verdict, View};
 use crate::members::{Apps, Instance, MemberId, Statement, Status};
 use crate::runtime::{AppDownCause, DeadCause, EventKind, MemberInfo, State, UnreachableCause};
 

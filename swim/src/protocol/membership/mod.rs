@@ -16,9 +16,9 @@ use std::sync::Arc;
 
 use hashbrown::HashMap;
 
+use crate::agreed_state::{Verdict, View};
 use crate::agreement::{Input as ToReplica, NodeState, Replica, state_with_verdict};
 use crate::base::{Rng, Time, Timers};
-use crate::history::{Verdict, View};
 use crate::members::{
     Apps, Instance, Member, Name, Rank, Record, Records, Statement, Status, Table,
 };

@@ -8,8 +8,8 @@ use std::time::Duration;
 use hashbrown::HashMap;
 
 use super::{Context, Membership, Timer, notify_catalog, spread};
+use crate::agreed_state::Verdict;
 use crate::base::{Time, limits};
-use crate::history::Verdict;
 use crate::members::ring::RingSet;
 use crate::members::{End, Merge, Name, NameHash, Rank, Record, RecordRef, Statement, Status};
 use crate::runtime::{Priority, ToDetection, ToGossip};

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::{Context, Membership, spread};
+use crate::agreed_state::Verdict;
 use crate::agreement::StoredRecord;
 use crate::base::Rng;
-use crate::history::Verdict;
 use crate::members::ring::RingSet;
 use crate::members::{Instance, Merge, Name, Statement, Status};
 use crate::runtime::Priority;

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use hashbrown::HashSet;
 
 use super::{Context, Membership, apps, notify_catalog, notify_coordinator, with_verdict};
+use crate::agreed_state::{Cut, Evidence, Finding, Leader, Transition, Verdict};
 use crate::agreement::{Adopted, Applied, Input as ToReplica, Replica, VisibleState};
 use crate::base::limits;
-use crate::history::{Cut, Evidence, Finding, Leader, Transition, Verdict};
 use crate::members::{Instance, Member, MemberId, Name, Record, Status};
 use crate::runtime::{
     AppDownCause, Change, DeadCause, Event, EventKind, MemberInfo, ProbeFailure, RemovedCause,

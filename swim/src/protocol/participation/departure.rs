@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use super::name::Claim;
 use super::{Participation, Timer};
+use crate::agreed_state::VoterId;
 use crate::agreement::SETTLED;
 use crate::base::{Lifecycle, Time};
-use crate::history::VoterId;
 use crate::members::{Instance, Member, Name, Status};
 use crate::runtime::{Change, Context, Effect, Stop, ToDetection, ToMembership, ToSync};
 use crate::wire::Message;

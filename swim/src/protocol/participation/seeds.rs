@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use crate::agreed_state::View;
 use crate::agreement::{Listing, SeedHosts};
 use crate::base::{Time, limits};
-use crate::history::View;
 use crate::wire::Refusal;
 
 /// A seed and its status.

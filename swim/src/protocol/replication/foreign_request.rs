@@ -4,9 +4,9 @@
 
 use std::time::Duration;
 
+use crate::agreed_state::{Lineage, Meeting, Roster, meet};
 use crate::agreement::roster_frames;
 use crate::base::{StreamId, Time};
-use crate::history::{Lineage, Meeting, Roster, meet};
 use crate::runtime::Context;
 
 /// Both sides of a meeting fetch the other's roster within this time.

@@ -5,9 +5,9 @@ mod foreign_request;
 
 use std::collections::BTreeMap;
 
+use crate::agreed_state::{Lineage, View};
 use crate::agreement::{Input as ToReplica, RosterParts};
 use crate::base::{Role, StreamId, limits};
-use crate::history::{Lineage, View};
 use crate::members::Name;
 use crate::runtime::{Affiliation, Context, StreamEvent, ToReplication};
 use crate::wire::rates::RateKey;

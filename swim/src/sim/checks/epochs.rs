@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use crate::agreed_state::{Epoch, Lineage};
 use crate::base::Time;
-use crate::history::{Epoch, Lineage};
 use crate::members::Instance;
 use crate::node::Node;
 use crate::sim::process::Pid;

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::{Findings, Property, Violation};
+use crate::agreed_state::{Lineage, Voters};
 use crate::base::Time;
-use crate::history::{Lineage, Voters};
 use crate::node::Lifecycle;
 use crate::sim::network::Network;
 use crate::sim::process::{Condition, Pid, Process};

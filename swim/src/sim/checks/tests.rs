@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::*;
-use crate::history::{Epoch, View};
+use crate::agreed_state::{Epoch, View};
 use crate::members::{Apps, Incarnation, Instance, Name, Tags};
 use crate::node::KeyChange;
 use crate::runtime::{Event, EventKind, MemberInfo, State, UnreachableCause};

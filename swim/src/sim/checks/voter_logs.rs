@@ -6,8 +6,8 @@
 
 use std::collections::BTreeMap;
 
+use crate::agreed_state::Lineage;
 use crate::agreement::VoterLog;
-use crate::history::Lineage;
 use crate::members::Name;
 use crate::sim::process::Pid;
 

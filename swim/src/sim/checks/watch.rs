@@ -7,8 +7,8 @@ use hashbrown::HashMap;
 
 use super::apps::ReportedApps;
 use super::{Findings, Property, Violation};
+use crate::agreed_state::Verdict;
 use crate::base::Time;
-use crate::history::Verdict;
 use crate::members::{Incarnation, Instance, Name, Tags};
 use crate::node::{Lifecycle, Node};
 use crate::runtime::{Event, EventKind, MemberInfo, RemovedCause, State};

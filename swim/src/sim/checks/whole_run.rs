@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::{Property, Violation};
+use crate::agreed_state::Verdict;
 use crate::base::Time;
-use crate::history::Verdict;
 use crate::members::Name;
 use crate::runtime::{DeadCause, EventKind, MemberInfo, State, UnreachableCause};
 use crate::sim::cluster::Cluster;

@@ -3,8 +3,8 @@
 use std::net::SocketAddr;
 
 use super::Cluster;
+use crate::agreed_state::{View, VoterId};
 use crate::base::limits;
-use crate::history::{View, VoterId};
 use crate::members::{Apps, Incarnation, Instance, Name, Record};
 use crate::runtime::MemberInfo;
 use crate::sim::process::{Input, Pid};

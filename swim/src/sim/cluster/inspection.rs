@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use super::Cluster;
+use crate::agreed_state::{Lineage, View, Voter};
 use crate::base::Time;
-use crate::history::{Lineage, View, Voter};
 use crate::members::Name;
 use crate::node::{Answer, Node, Ticket};
 use crate::runtime::{Event, MemberInfo, State};

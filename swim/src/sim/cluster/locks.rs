@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use super::Cluster;
+use crate::agreed_state::Lineage;
 use crate::base::Time;
 use crate::features::leases::Failure;
 use crate::features::locks::{
     Deferral, LockAnswer, LockEntry, LockError, LockId, LockOptions, LockSecret, LockSuccession,
     LockTicket, LockUpdate, NewLock, RunDecision, RunOutcome, Token,
 };
-use crate::history::Lineage;
 use crate::members::Name;
 use crate::sim::Pid;
 

@@ -26,8 +26,8 @@ use super::network::{Faults, Network};
 use super::process::{Pid, Process};
 use super::streams::{Medium, Streams};
 use super::trace::Trace;
+use crate::agreed_state::RosterCache;
 use crate::base::ProtocolSettings;
-use crate::history::RosterCache;
 use crate::members::Records;
 use crate::runtime::Event;
 

@@ -4,8 +4,8 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::Cluster;
+use crate::agreed_state::Verdict;
 use crate::base::Time;
-use crate::history::Verdict;
 use crate::members::{AppError, AppHealth, Attachment, Ending, Instance, Name, TagError};
 use crate::node::simulated::Formed;
 use crate::node::{Identity, KeyChange, Node, RecoverError, Ticket};

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::Cluster;
+use crate::agreed_state::Lineage;
 use crate::base::{Time, Token};
 use crate::features::calls::ConsumerId;
 use crate::features::leases::Failure;
@@ -10,7 +11,6 @@ use crate::features::shards::{
     NewWorker, ShardAnswer, ShardChange, ShardError, ShardQuery, ShardTicket, WorkerId,
     WorkerSecret, WorkerUpdate,
 };
-use crate::history::Lineage;
 use crate::members::Name;
 use crate::sim::Pid;
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use crate::agreed_state::{Evidence, Finding};
 use crate::base::Time;
-use crate::history::{Evidence, Finding};
 
 /// The members that a partition separates from all others.
 #[derive(Debug, Default)]

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use super::*;
-use crate::base::config::Timing;
-use crate::base::{Field, Fields};
-use crate::history::{
+use crate::agreed_state::{
     AgreedTiming, Change, Roster, ShortName, Signature, StateUpdate, Version, View, Voter, VoterId,
 };
+use crate::base::config::Timing;
+use crate::base::{Field, Fields};
 use crate::members::{Profile, Summary};
 use crate::wire::{Greeting, LineageHash, Versions};
 
@@ -61,7 +61,7 @@ pub(super) fn samples() -> Vec<(String, Frame)> {
             kept_for: [Some(ShortName::of(&name("n3"))), None, None],
         }),
         silent_voters: Some(1),
-        table: Some(crate::history::Revision {
+        table: Some(crate::agreed_state::Revision {
             epoch: crate::Epoch(7),
             number: 3,
         }),
@@ -70,7 +70,7 @@ pub(super) fn samples() -> Vec<(String, Frame)> {
         gone_hosts: None,
     };
     let instance = Instance(5);
-    let mut cut = crate::history::Cut::of(
+    let mut cut = crate::agreed_state::Cut::of(
         vec![
             Change::Up {
                 name: name("n2"),
@@ -90,7 +90,7 @@ pub(super) fn samples() -> Vec<(String, Frame)> {
         retired: vec![name("n2"), name("n3")],
         ..StateUpdate::default()
     };
-    let retirements = crate::history::Cut::of(Vec::new(), &retirements);
+    let retirements = crate::agreed_state::Cut::of(Vec::new(), &retirements);
     let frames = [
         ("greeting-8", greeting(8)),
         (

@@ -4,8 +4,8 @@ use std::fmt::Write;
 use std::path::PathBuf;
 
 use super::*;
+use crate::agreed_state::VoterId;
 use crate::base::Time;
-use crate::history::VoterId;
 use crate::members::{NameHash, Status};
 use crate::wire::encryption::{HeldKeys, Key, Keyring, Plaintext};
 use crate::wire::{CallMessage, CallPart, Entry, PartKind, Refusal, RelayTarget, Route};

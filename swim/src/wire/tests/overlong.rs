@@ -6,10 +6,10 @@ use std::sync::Arc;
 use serde::Serialize;
 
 use super::*;
-use crate::base::ProbeFailure;
-use crate::history::{
+use crate::agreed_state::{
     Evidence, Finding, MessageId, Reason, RosterHead, Signature, Testimony, View, Voter,
 };
+use crate::base::ProbeFailure;
 use crate::wire::{CoordinatorMessage, LineageHash};
 
 const MESSAGE_ID: MessageId = MessageId {
@@ -157,15 +157,15 @@ fn a_roster_part_with_too_many_members_is_malformed() {
     assert!(!part(0, most + 1));
 }
 
-fn short_standing(at: usize) -> crate::history::RosterEntry {
-    crate::history::RosterEntry {
+fn short_standing(at: usize) -> crate::agreed_state::RosterEntry {
+    crate::agreed_state::RosterEntry {
         name: name(&at.to_string()),
         ..samples::longest_standing(at)
     }
 }
 
-fn short_removal(at: usize) -> crate::history::Removal {
-    crate::history::Removal {
+fn short_removal(at: usize) -> crate::agreed_state::Removal {
+    crate::agreed_state::Removal {
         name: name(&at.to_string()),
         ..samples::longest_removal(at)
     }

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use super::{address, longest_name, name};
-use crate::base::{ProbeFailure, limits};
-use crate::history::{
+use crate::agreed_state::{
     Change, Cut, Epoch, Evidence, Finding, Leader, Lineage, MessageId, Reason, Removal,
     RosterEntry, RosterHead, Signature, Signed, Testimony, Verdict, View, Voter, VoterId, Voters,
 };
+use crate::base::{ProbeFailure, limits};
 use crate::members::{Instance, Name};
 use crate::wire::{CoordinatorMessage, CoordinatorRequest, Frame, LineageHash, Reply, ViewHeader};
 

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use super::*;
+use crate::agreed_state::{CatchUp, Cut, History, MessageId, Roster, Signature, View, Voter};
 use crate::base::Time;
-use crate::history::{CatchUp, Cut, History, MessageId, Roster, Signature, View, Voter};
 use crate::members::{NameHash, Status};
 use crate::wire::{CoordinatorMessage, LineageHash, Refusal, RelayTarget, ViewHeader};
 

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use super::degraded::Degraded;
 use super::weights::{CORROBORATED, FailureKind, Tally};
+use crate::agreed_state::{Evidence, Finding, Reason, Testimony};
 use crate::base::{ProbeFailure, Time, limits};
-use crate::history::{Evidence, Finding, Reason, Testimony};
 use crate::members::{Instance, Name};
 
 /// The progress of a case.

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use super::case::{Case, Cause, Stage};
 use super::inquiry::RECESS;
 use super::{Arbitration, Order, Ruling};
+use crate::agreed_state::{Impairment, Reason};
 use crate::base::Time;
-use crate::history::{Impairment, Reason};
 use crate::members::{Instance, Name};
 
 /// The number of consecutive disputed inquiries that shows a member to be alive. One is not enough,

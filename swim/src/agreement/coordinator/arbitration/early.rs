@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use super::case::Case;
 use super::{Arbitration, ProbePlan, inquiry};
+use crate::agreed_state::Finding;
 use crate::base::{Time, limits};
-use crate::history::Finding;
 use crate::members::{Instance, Name};
 
 /// The maximum number of early inquiries at one time.

@@ -15,8 +15,8 @@ use std::time::Duration;
 use super::case::{Case, Stage};
 use super::weights::{self, FailureKind};
 use super::{Arbitration, Order, Ruling, inquiry};
+use crate::agreed_state::{Impairment, Reason};
 use crate::base::{Time, limits};
-use crate::history::{Impairment, Reason};
 use crate::members::{Instance, Name};
 
 /// The longest hold for a failure that was already confirmed: a refusal by the host, and a stall or

@@ -5,8 +5,8 @@ use std::time::Duration;
 use super::case::{Case, Cause, Stage};
 use super::weights::CORROBORATED;
 use super::{Arbitration, Order, ProbePlan, hold};
+use crate::agreed_state::Finding;
 use crate::base::{Time, limits};
-use crate::history::Finding;
 use crate::members::{Instance, Name};
 
 /// How long to wait for reports of an exited process. Buddies with a link to it know within a round

@@ -35,8 +35,8 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::agreed_state::{Evidence, Finding, Impairment, OpenCase, Reason};
 use crate::base::{ProbeFailure, ProtocolSettings, Time, limits};
-use crate::history::{Evidence, Finding, Impairment, OpenCase, Reason};
 use crate::members::{Instance, Name, RoundTrip};
 use case::Case;
 use early::EarlyInquiries;

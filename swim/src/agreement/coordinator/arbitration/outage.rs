@@ -9,8 +9,8 @@ use std::time::Duration;
 use super::case::{Cause, Stage};
 use super::weights::FailureKind;
 use super::{Arbitration, inquiry};
+use crate::agreed_state::{Impairment, Reason};
 use crate::base::{ProtocolSettings, Time};
-use crate::history::{Impairment, Reason};
 use crate::members::Name;
 
 /// The minimum interval between the coordinator's probes of one unreachable member.

@@ -7,8 +7,8 @@ use super::case::{Case, Cause, Observation, Stage};
 use super::inquiry::RECESS;
 use super::weights::{self, Discounts, FIRST_REPORTERS, FailureKind, Outcome, Tally};
 use super::{Arbitration, Ruling, hold};
+use crate::agreed_state::{Evidence, Reason};
 use crate::base::Time;
-use crate::history::{Evidence, Reason};
 use crate::members::Name;
 
 /// The maximum backoff between inquiries for a case that stays unclear.

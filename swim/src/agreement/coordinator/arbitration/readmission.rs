@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use super::Order;
 use super::weights::CORROBORATED;
+use crate::agreed_state::Finding;
 use crate::base::{Time, limits};
-use crate::history::Finding;
 use crate::members::{Instance, Name};
 
 /// The wait after 1, 2, 3 and more removals, in multiples of

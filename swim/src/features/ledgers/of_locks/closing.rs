@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::agreed_state::{Verdict, View};
 use crate::agreement::Ticket;
 use crate::base::{CallOutcome, Time};
 use crate::features::feature::FeatureContext;
@@ -13,7 +14,6 @@ use crate::features::ledgers::search::NEAREST;
 use crate::features::ledgers::{
     Holder, LedgerError, LedgerId, Ledgers, RESPONSE_TIMEOUT, RETRY_DELAY,
 };
-use crate::history::{Verdict, View};
 use crate::members::Name;
 
 /// The most requests in flight while all members are asked.

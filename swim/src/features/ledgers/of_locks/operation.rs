@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::closing::{Closing, Found};
 use super::{Answer, LockLedgerError, LockLedgerRequest, id_of};
+use crate::agreed_state::View;
 use crate::agreement::Ticket;
 use crate::base::{CallOutcome, Time, Token};
 use crate::features::feature::FeatureContext;
@@ -18,7 +19,6 @@ use crate::features::ledgers::{
     Holder, LedgerError, LedgerTicket, Ledgers, NewLedger, RETRY_DELAY, TIMEOUT,
 };
 use crate::features::locks::{LedgerRecord, RecordAnswer, RecordRequest};
-use crate::history::View;
 use crate::members::Name;
 
 /// The ledgers that local holders have opened, each with the last view that this member had when

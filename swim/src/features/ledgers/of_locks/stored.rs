@@ -13,10 +13,10 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
+use crate::agreed_state::Lineage;
 use crate::features::feature::FeatureContext;
 use crate::features::ledgers::message::{Keep, encode};
 use crate::features::ledgers::{LedgerId, Ledgers};
-use crate::history::Lineage;
 
 const FORMAT: u8 = 1;
 

@@ -5,13 +5,13 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use super::table::Table;
+use crate::agreed_state::{Epoch, Revision, Row, TableChange};
 use crate::agreement::{Input as ToReplica, TableInput};
 use crate::base::{OfferId, Time, limits};
 use crate::features::leases::LeaseContext;
 use crate::features::locks::entry::{Kind, Stored};
 use crate::features::locks::message::{Origin, Refusal, Response, decode, encode};
 use crate::features::locks::{LedgerRecord, LockEntry, LockEntryKind, Token};
-use crate::history::{Epoch, Revision, Row, TableChange};
 use crate::members::Name;
 use crate::runtime::Sender;
 

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use super::Coordinator;
 use super::table::{Grant, Lock, Table, Waiter};
+use crate::agreed_state::Epoch;
 use crate::base::{Time, limits};
 use crate::features::leases::{DRIFT_DIVISOR, LeaseContext, Room, millis};
 use crate::features::locks::message::{Held, ITEMS, Request, Terms, Value};
-use crate::history::Epoch;
 use crate::members::Name;
 
 /// The bytes of a part other than its locks.

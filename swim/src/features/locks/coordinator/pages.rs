@@ -6,13 +6,13 @@ use std::ops::Bound;
 
 use super::Coordinator;
 use super::table::Table;
+use crate::agreed_state::Epoch;
 use crate::base::limits;
 use crate::features::calls::OfferId;
 use crate::features::leases::{LeaseContext, PendingPolls, Room};
 use crate::features::locks::message::{
     Change, ENDINGS, ITEMS, Page, Refusal, Response, Scope, encode,
 };
-use crate::history::Epoch;
 use crate::members::Name;
 
 /// The room for all but the changes of a page.

@@ -11,11 +11,11 @@ use hashbrown::HashMap;
 
 use super::change_log::ChangeLog;
 use super::entries::Entries;
+use crate::agreed_state::Epoch;
 use crate::base::Time;
 use crate::features::leases::{Leading, PendingPolls, Requester, Tenure};
 use crate::features::locks::message::{Change, PAST, REMIND, Terms, Value, Want};
 use crate::features::locks::{LockEnding, LostCause, Token};
-use crate::history::Epoch;
 use crate::members::Name;
 
 /// A new coordinator gives the waiters this long to report, so that none loses its turn.

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::handover::Part;
+use crate::agreed_state::Epoch;
 use crate::agreement::LockLimits;
 use crate::base::OfferId;
 use crate::base::{Config, LockTiming, Time, limits};
@@ -14,7 +15,6 @@ use crate::features::locks::message::{
 };
 use crate::features::locks::tests::{name, requester};
 use crate::features::locks::{Locks, LostCause, Token};
-use crate::history::Epoch;
 use crate::members::Instance;
 use crate::runtime::Sender;
 

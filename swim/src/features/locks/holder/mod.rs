@@ -12,10 +12,10 @@ use self::state::{Freed, LocalRequest, Sent, Stage};
 use self::terms::Failures;
 use super::message::Reply;
 use super::{LockId, LockUpdate, Token};
+use crate::agreed_state::Epoch;
 use crate::agreement::Ticket;
 use crate::base::{Time, Timers};
 use crate::features::leases::{LeaseContext, RELEASE_TIME};
-use crate::history::Epoch;
 use crate::members::{Instance, Name};
 use crate::runtime::Deadline;
 

@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use super::{EPOCH, ID, TOKEN, name, owned, report, requester};
+use crate::agreed_state::Epoch;
 use crate::agreement::LockLimits;
 use crate::base::{Time, Token};
 use crate::features::feature::fixture::Fixture;
 use crate::features::leases::{Leading, LeaseContext};
 use crate::features::shards::message::{Owned, Report, Response, Status};
 use crate::features::shards::{ShardCause, Shards, WorkerId};
-use crate::history::Epoch;
 use crate::members::Instance;
 
 const LEASE: Duration = Duration::from_secs(3);

@@ -8,12 +8,12 @@ use super::super::harness::address;
 use super::super::name;
 use super::super::peers::KNOWS_NO_VIEW;
 use super::steps::{NAMES, any_instance, any_of};
-use crate::base::limits;
-use crate::history::{
+use crate::agreed_state::{
     Change, Cut, Epoch, Evidence, Finding, Leader, Lineage, MessageId, Reason, Removal,
     RosterEntry, RosterHead, Signature, SignedHash, Testimony, Verdict, View, Voter, VoterId,
     Voters, key_of,
 };
+use crate::base::limits;
 use crate::members::{Instance, Name};
 use crate::node::Node;
 use crate::runtime::ProbeFailure;

@@ -1,9 +1,9 @@
 //! Tests of the three kinds of failure (refused, cut off and stalled), and of refutations.
 
 use super::harness::{Bench, Condition, INSTANCE, at, ms, name};
+use crate::agreed_state::{Finding, Reason, Testimony};
 use crate::agreement::coordinator::arbitration::Ruling;
 use crate::base::ProbeFailure;
-use crate::history::{Finding, Reason, Testimony};
 use crate::members::Instance;
 
 #[test]

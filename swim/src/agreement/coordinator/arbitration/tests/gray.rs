@@ -1,8 +1,8 @@
 //! Tests of gray failures: members that only some observers can reach.
 
 use super::harness::{Bench, Condition, INSTANCE, at, ms, name};
+use crate::agreed_state::Reason;
 use crate::base::ProbeFailure;
-use crate::history::Reason;
 
 /// Until `until_ms`, half of the members cannot reach member 20. Those that monitor it report every
 /// 4 s.

@@ -4,9 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use crate::agreed_state::{Finding, Impairment, Reason};
 use crate::agreement::coordinator::arbitration::{Arbitration, Order, ProbePlan, Report, Ruling};
 use crate::base::{ProbeFailure, ProtocolSettings, Time};
-use crate::history::{Finding, Impairment, Reason};
 use crate::members::{Instance, Name};
 
 /// How long a failed probe round takes.

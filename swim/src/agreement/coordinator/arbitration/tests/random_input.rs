@@ -5,9 +5,9 @@ use std::time::Duration;
 use proptest::prelude::*;
 
 use super::harness::name;
+use crate::agreed_state::{Finding, Testimony};
 use crate::agreement::coordinator::arbitration::{Arbitration, Order, ProbePlan, Report, Ruling};
 use crate::base::{Config, ProbeFailure, Time};
-use crate::history::{Finding, Testimony};
 use crate::members::{Instance, Name};
 
 #[derive(Clone, Debug)]
