@@ -5,11 +5,11 @@
 
 mod body;
 mod consul;
+mod error;
 #[cfg(feature = "fuzz")]
 pub(crate) mod fuzz;
 mod listener;
 mod metrics;
-mod problem;
 mod request;
 mod routes;
 mod server;

@@ -22,6 +22,7 @@ use smol::future::{or, yield_now};
 use smol::{LocalExecutor, Timer};
 
 use super::body::ResponseBody;
+use super::error::{ApiError, Kind};
 use super::listener::admission::AdmittedBody;
 use super::listener::hyper_io::HyperIo;
 use super::listener::slot_body::SlotBody;
@@ -30,7 +31,6 @@ use super::listener::tcp::{HttpListener, TcpListeners};
 use super::listener::timer::HeadTimer;
 use super::listener::unix::Listener;
 use super::listener::{Acceptor, Caller, ListenerName, last_response};
-use super::problem::{Kind, Problem};
 use super::routes::Handler;
 use super::state::Shared;
 use crate::agent::AcceptErrorLog;
@@ -421,7 +421,7 @@ async fn answer(
             true => Kind::TooManyWaiting,
             false => Kind::TooManyConnections,
         };
-        let response = Problem::new(kind, detail.clone()).respond(Some(path));
+        let response = ApiError::new(kind, detail.clone()).respond(Some(path));
         return SlotBody::then_close(
             response
                 .map(ResponseBody::Whole)
@@ -456,7 +456,7 @@ async fn answer(
         // A blocking query may have waited for longer than its client had access.
         Some(admission) if is_whole => match admission.check(&handler.rules()) {
             Ok(()) => response,
-            Err(problem) => problem.respond(None).map(ResponseBody::Whole),
+            Err(error) => error.respond(None).map(ResponseBody::Whole),
         }
         .map(AdmittedBody::permanent),
         Some(admission) => {

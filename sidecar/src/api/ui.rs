@@ -6,7 +6,7 @@ use hyper::body::Bytes;
 use hyper::header::{CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, LOCATION};
 use hyper::{Method, Response, StatusCode};
 
-use super::problem::Problem;
+use super::error::ApiError;
 
 macro_rules! assets {
     ($($name:literal),* $(,)?) => {
@@ -82,14 +82,17 @@ pub(super) fn is_file(path: &str) -> bool {
 }
 
 /// Answers a request for the page. `None` if the path is not one of its own.
-pub(super) fn serve(method: &Method, path: &str) -> Option<Result<Response<Full<Bytes>>, Problem>> {
+pub(super) fn serve(
+    method: &Method,
+    path: &str,
+) -> Option<Result<Response<Full<Bytes>>, ApiError>> {
     let file = path.strip_prefix("/ui/");
     if file.is_none() && !is_entry(path) {
         return None;
     }
     if method != Method::GET && method != Method::HEAD {
         let detail = format!("{path} supports GET, HEAD, not {method}");
-        return Some(Err(Problem::wrong_method("GET, HEAD", detail)));
+        return Some(Err(ApiError::wrong_method("GET, HEAD", detail)));
     }
     // An upgraded agent must not get the scripts of the earlier release.
     let response = Response::builder().header(CACHE_CONTROL, "no-cache");

@@ -9,7 +9,7 @@ use muster_client::shapes::{AnswerLine, AnswerReceipt};
 use muster_swim::{ConsumerId, OfferError, OfferId};
 
 use crate::agent::{CallCommand, Command, Handle};
-use crate::api::problem::{Kind, Problem};
+use crate::api::error::{ApiError, Kind};
 
 /// The maximum length of a line. An answer is up to 64 KiB, and each byte may be escaped.
 const LINE_BYTES: usize = 512 * 1024;
@@ -89,13 +89,13 @@ impl InboxAnswers {
         }
     }
 
-    fn take_line(&mut self) -> Result<Option<(u64, CallCommand)>, Problem> {
+    fn take_line(&mut self) -> Result<Option<(u64, CallCommand)>, ApiError> {
         let rest = &self.received[self.searched..];
         let end = rest.iter().position(|byte| *byte == b'\n');
         self.searched += end.unwrap_or(rest.len());
         if self.searched > LINE_BYTES {
             let detail = format!("the line of an answer exceeds {LINE_BYTES} bytes");
-            return Err(Problem::new(Kind::BodyTooLarge, detail));
+            return Err(ApiError::new(Kind::BodyTooLarge, detail));
         }
         if end.is_none() {
             return Ok(None);
@@ -107,15 +107,15 @@ impl InboxAnswers {
     }
 }
 
-fn parse(line: &[u8]) -> Result<(u64, CallCommand), Problem> {
+fn parse(line: &[u8]) -> Result<(u64, CallCommand), ApiError> {
     let line: AnswerLine = serde_json::from_slice(line)
-        .map_err(|error| Problem::invalid(format!("invalid answer: {error}")))?;
+        .map_err(|error| ApiError::invalid(format!("invalid answer: {error}")))?;
     let body = match (line.body, line.body_base64) {
         (text, None) => text.unwrap_or_default().into_bytes(),
         (None, Some(encoded)) => Base64::decode_vec(&encoded)
-            .map_err(|_| Problem::invalid("`body_base64` is not valid base64"))?,
+            .map_err(|_| ApiError::invalid("`body_base64` is not valid base64"))?,
         (Some(_), Some(_)) => {
-            return Err(Problem::invalid(
+            return Err(ApiError::invalid(
                 "an answer has `body` or `body_base64`, but not both",
             ));
         }
@@ -139,10 +139,10 @@ async fn apply(
         true => handle.command(Command::Calls(command)).await,
         false => Err(OfferError::Gone.into()),
     };
-    receipt(Some(id), applied.err().map(Problem::from))
+    receipt(Some(id), applied.err().map(ApiError::from))
 }
 
-fn receipt(answered: Option<u64>, problem: Option<Problem>) -> AnswerReceipt {
+fn receipt(answered: Option<u64>, problem: Option<ApiError>) -> AnswerReceipt {
     let problem = problem.map(|problem| problem.document(None));
     AnswerReceipt { answered, problem }
 }

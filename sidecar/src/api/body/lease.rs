@@ -13,8 +13,8 @@ use smol::channel::Receiver;
 use smol::stream::Stream;
 
 use crate::agent::{CommandError, Resumption};
+use crate::api::error::ApiError;
 use crate::api::listener::ReadCheck;
-use crate::api::problem::Problem;
 use crate::api::request::client_clock::ClientClock;
 use crate::api::state::Stopping;
 use crate::api::state::receipts::{Receipt, Receipts};
@@ -100,8 +100,8 @@ impl<L: Lease> LeaseStream<L> {
     /// Requests or resumes a lease with `start`, and waits for its first update.
     pub(crate) async fn open(
         request: LeaseRequest<L::Secret>,
-        start: impl AsyncFnOnce(Option<Resumption<L::Secret>>) -> Result<L, Problem>,
-    ) -> Result<LeaseStream<L>, Problem> {
+        start: impl AsyncFnOnce(Option<Resumption<L::Secret>>) -> Result<L, ApiError>,
+    ) -> Result<LeaseStream<L>, ApiError> {
         let LeaseRequest { client, resumption } = request;
         // A lease that was revoked while the agent restarted is lost in its first update, and no
         // renewal names its end. The client still works until the end that it has presented.

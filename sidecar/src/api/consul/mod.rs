@@ -141,7 +141,7 @@ impl Consul {
 
     fn check_headers(&self, head: &Parts) -> Result<(), Refusal> {
         tcp::check(head, &self.rules.get().lists.http_hosts)
-            .map_err(|problem| Refusal(problem.status(), problem.into_detail()))
+            .map_err(|error| Refusal(error.status(), error.into_detail()))
     }
 
     async fn answer(&self, head: &Parts) -> Result<Response<Full<Bytes>>, Refusal> {

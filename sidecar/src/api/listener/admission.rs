@@ -11,7 +11,7 @@ use smol::Timer;
 use super::tcp;
 use crate::access::{Class, CurrentRules, Peer, Requester, RightKind, Rules};
 use crate::api::body::ResponseBody;
-use crate::api::problem::{Kind, Problem};
+use crate::api::error::{ApiError, Kind};
 
 /// What an open request needs.
 pub(crate) enum Admission {
@@ -25,11 +25,11 @@ pub(crate) enum Admission {
 }
 
 impl Admission {
-    pub(crate) fn check(&self, rules: &Rules) -> Result<(), Problem> {
+    pub(crate) fn check(&self, rules: &Rules) -> Result<(), ApiError> {
         match self {
             Admission::Remote(head) => tcp::check(head, &rules.lists.http_hosts),
             Admission::Local { peer, class, .. } if !rules.grants(peer, *class) => {
-                Err(Problem::not_allowed(peer, *class))
+                Err(ApiError::not_allowed(peer, *class))
             }
             Admission::Local {
                 peer,
@@ -43,7 +43,7 @@ impl Admission {
                 ) =>
             {
                 let detail = format!("{peer} lacks the right answer:{topic}");
-                Err(Problem::new(Kind::NotAllowed, detail))
+                Err(ApiError::new(Kind::NotAllowed, detail))
             }
             Admission::Local { .. } => Ok(()),
         }
@@ -77,8 +77,8 @@ impl AdmittedBody {
     ) -> AdmittedBody {
         let revoked = async move {
             current.until(|rules| admission.check(rules).is_err()).await;
-            if let Err(problem) = admission.check(&current.get()) {
-                tracing::info!(reason = problem.into_detail(), "access-revoked");
+            if let Err(error) = admission.check(&current.get()) {
+                tracing::info!(reason = error.into_detail(), "access-revoked");
             }
         };
         let state = State::Revocable(Box::pin(revoked));

@@ -23,7 +23,7 @@ use smol::io::{AsyncRead, AsyncWrite};
 use self::slots::{Client, Pressure, Slots};
 use self::tcp::HttpListener;
 use self::unix::Listener;
-use super::problem::{Kind, Problem};
+use super::error::{ApiError, Kind};
 use crate::access::{Class, Peer, Rules};
 use crate::connection::Connection;
 
@@ -153,7 +153,7 @@ impl ListenerName {
 
 impl Caller {
     /// Rejects a local client that is not in `class`, and a cross-site request over TCP.
-    pub(crate) fn admit(&self, head: &Parts, class: Class, rules: &Rules) -> Result<(), Problem> {
+    pub(crate) fn admit(&self, head: &Parts, class: Class, rules: &Rules) -> Result<(), ApiError> {
         match self {
             Caller::Local(_) => self.require(class, rules, &head.method),
             Caller::Remote(_) => tcp::check(head, &rules.lists.http_hosts),
@@ -166,17 +166,17 @@ impl Caller {
         class: Class,
         rules: &Rules,
         method: &Method,
-    ) -> Result<(), Problem> {
+    ) -> Result<(), ApiError> {
         let limit = match self {
             Caller::Local(peer) if rules.grants(peer, class) => return Ok(()),
-            Caller::Local(peer) => return Err(Problem::not_allowed(peer, class)),
+            Caller::Local(peer) => return Err(ApiError::not_allowed(peer, class)),
             Caller::Remote(_) if class == Class::Read => return Ok(()),
             Caller::Remote(_) if method.is_safe() => "does not serve keys or ledgers",
             Caller::Remote(_) => "is read-only",
         };
         let detail =
             format!("the TCP listener {limit}; send this request to the agent's UNIX socket");
-        Err(Problem::new(Kind::ReadOnly, detail))
+        Err(ApiError::new(Kind::ReadOnly, detail))
     }
 
     /// The client's highest class, once it has been admitted.

@@ -3,7 +3,7 @@
 use hyper::header::{HeaderMap, HeaderName};
 use muster_swim::{AppId, Attachment, Instance, Token};
 
-use crate::api::problem::Problem;
+use crate::api::error::ApiError;
 
 pub(crate) const HEADER: HeaderName = HeaderName::from_static("muster-app-id");
 
@@ -28,7 +28,7 @@ pub(crate) enum OwnApp {
     OfHolder(Token),
 }
 
-pub(crate) fn of(headers: &HeaderMap) -> Result<Option<OwnApp>, Problem> {
+pub(crate) fn of(headers: &HeaderMap) -> Result<Option<OwnApp>, ApiError> {
     let Some(value) = headers.get(HEADER) else {
         return Ok(None);
     };
@@ -38,7 +38,7 @@ pub(crate) fn of(headers: &HeaderMap) -> Result<Option<OwnApp>, Problem> {
         None => decode(text).map(OwnApp::Attached),
     };
     id.map(Some).ok_or_else(|| {
-        Problem::invalid(format!(
+        ApiError::invalid(format!(
             "Muster-App-Id must be the value that attaching the app returned, not {value:?}"
         ))
     })

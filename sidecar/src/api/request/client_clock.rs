@@ -2,7 +2,7 @@
 
 use hyper::header::{HeaderMap, HeaderValue};
 
-use crate::api::problem::Problem;
+use crate::api::error::ApiError;
 use crate::clock::since_boot;
 
 /// In a request: the offset of the client's time namespace, in nanoseconds.
@@ -18,7 +18,7 @@ pub(crate) struct ClientClock {
 }
 
 impl ClientClock {
-    pub(crate) fn of(request: &HeaderMap) -> Result<ClientClock, Problem> {
+    pub(crate) fn of(request: &HeaderMap) -> Result<ClientClock, ApiError> {
         let Some(value) = request.get(OFFSET) else {
             return Ok(ClientClock::default());
         };
@@ -27,7 +27,7 @@ impl ClientClock {
             .ok()
             .and_then(|text| text.parse::<i64>().ok());
         let nanos = nanos.ok_or_else(|| {
-            Problem::invalid(format!(
+            ApiError::invalid(format!(
                 "Muster-Clock-Offset must be a whole number of nanoseconds, not {value:?}"
             ))
         })?;

@@ -10,8 +10,8 @@ use super::state::no_such_member;
 use super::waiting::{switch, timeout};
 use crate::agent::{Command, Outcome};
 use crate::api::body::ResponseBody;
+use crate::api::error::{ApiError, Kind};
 use crate::api::listener::Caller;
-use crate::api::problem::{Kind, Problem};
 use crate::history::Operation;
 use crate::shapes;
 
@@ -35,7 +35,7 @@ pub(super) fn recovery_wait(query: &[(String, String)]) -> Result<Option<Duratio
         wait = Some(
             parsed
                 .filter(|wait| *wait <= limits::LOCK_LEASE)
-                .ok_or(Problem::invalid(text))?,
+                .ok_or(ApiError::invalid(text))?,
         );
     }
     Ok(wait)
@@ -77,12 +77,12 @@ impl Handler {
     }
 
     /// Builds the `no-coordinator` error. `waited` is how long the request waited for one.
-    pub(super) fn no_coordinator(&self, waited: Option<Duration>) -> Problem {
+    pub(super) fn no_coordinator(&self, waited: Option<Duration>) -> ApiError {
         let now = self.handle.clock().now();
         let look = |node: &Node| (node.agreement(now), node.epoch_may_go_on());
         let (agreement, paused) = self.handle.read(look);
         let detail = without_coordinator(&agreement, paused, waited);
-        Problem::new(Kind::NoCoordinator, detail).paused(paused)
+        ApiError::new(Kind::NoCoordinator, detail).paused(paused)
     }
 
     pub(super) fn evidence(&self, name: &str) -> Result<Response<ResponseBody>> {
@@ -108,7 +108,7 @@ impl Handler {
                      recent case about it",
                     member.state
                 );
-                Err(Problem::new(Kind::NoEvidence, detail))
+                Err(ApiError::new(Kind::NoEvidence, detail))
             }
             (None, None) => Err(no_such_member(name)),
         }

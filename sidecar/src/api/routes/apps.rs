@@ -10,8 +10,8 @@ use crate::access::RightKind;
 use crate::agent::{AppCommand, AppSnapshot, Command, Outcome, ProcessWatch, Serving};
 use crate::api::body::ResponseBody;
 use crate::api::body::app::AttachedBody;
+use crate::api::error::ApiError;
 use crate::api::listener::Caller;
-use crate::api::problem::Problem;
 use crate::api::request::{app_id, app_resume};
 use crate::api::state::secrets::Verified;
 use crate::probe::Finding;
@@ -67,7 +67,7 @@ impl Handler {
             .document_if_any(headers, body, ATTACH_BYTES, example)
             .await?;
         let spec = ServiceSpec::parse(&app, &rest, Origin::Api)
-            .map_err(|error| Problem::invalid(error.text))?;
+            .map_err(|error| ApiError::invalid(error.text))?;
         if let Some(spec) = &spec {
             self.require_right(caller, RightKind::Service, &spec.service.name)
                 .await?;
@@ -121,7 +121,7 @@ impl Handler {
     fn snapshot_of(&self, app: &str, value: &HeaderValue) -> Result<AppSnapshot> {
         let text = value.to_str().unwrap_or_default();
         let mut snapshot = app_resume::decode(text).ok_or_else(|| {
-            Problem::invalid(
+            ApiError::invalid(
                 "Muster-Resume must be `new`, or the last `resume` value of the app's previous \
                  attachment",
             )
@@ -146,7 +146,7 @@ impl Handler {
         let ended: shapes::Ended = self
             .document_if_any(headers, body, APP_BYTES, example)
             .await?;
-        let ending = shapes::ending(&ended).map_err(Problem::invalid)?;
+        let ending = shapes::ending(&ended).map_err(ApiError::invalid)?;
         let attachment = ended.attachment.map(Attachment);
         self.confirm_own_attachment(caller, &app)?;
         self.handle.end_app(app, attachment, ending).await?;
@@ -180,7 +180,7 @@ impl Handler {
         let (mut id, mut address) = (None, None);
         for (key, value) in query {
             let invalid =
-                |_| Problem::invalid(format!("`address` must be an IP address, not {value:?}"));
+                |_| ApiError::invalid(format!("`address` must be an IP address, not {value:?}"));
             match key.as_str() {
                 "id" => id = Some(value.as_str()),
                 "address" => address = Some(value.parse().map_err(invalid)?),
@@ -203,7 +203,7 @@ impl Handler {
         let Some(health) = shapes::health(&report) else {
             let (given, known) = (report.health, HEALTHS.join(", "));
             let detail = format!("invalid health {given:?}; use one of {known}");
-            return Err(Problem::invalid(detail));
+            return Err(ApiError::invalid(detail));
         };
         Ok((health, report.note))
     }
@@ -212,7 +212,7 @@ impl Handler {
 /// Starts monitoring a process, which need not be a child of the agent.
 fn process(pid: i32) -> Result<ProcessWatch> {
     let refused = |why: String| {
-        Problem::invalid(format!(
+        ApiError::invalid(format!(
             "cannot monitor process {pid}: {why}. Give its ID in the agent's PID namespace, or \
              omit `pid` to keep the app up while this request is open"
         ))

@@ -17,8 +17,8 @@ use crate::api::body::call::{CallBody, InboxBody, unchecked_key};
 use crate::api::body::delivery_check::DeliveryCheck;
 use crate::api::body::inbox_answers::InboxAnswers;
 use crate::api::body::shard_call::ShardCall;
+use crate::api::error::{ApiError, Kind};
 use crate::api::listener::{Caller, ReadCheck};
-use crate::api::problem::{Kind, Problem};
 use crate::api::request::client_clock::ClientClock;
 use crate::api::request::query::{name, number};
 use crate::api::state::readiness::why_not_ready;
@@ -80,7 +80,7 @@ impl Handler {
             }
         }
         if call.key.is_some() && call.instance.is_none() {
-            return Err(Problem::invalid(
+            return Err(ApiError::invalid(
                 "`key` requires `instance`, because an idempotency key applies to one instance of \
                  the member",
             ));
@@ -89,7 +89,7 @@ impl Handler {
         let is_expired = call.deadline.is_zero();
         call.body = self.read(body, limits::CALL_BYTES).await?.into();
         if topic.starts_with(limits::OWN_TOPICS) {
-            return Err(Problem::invalid(CallError::Reserved.to_string()));
+            return Err(ApiError::invalid(CallError::Reserved.to_string()));
         }
         let has_key = call.key.is_some();
         // An agent that has just restarted does not know the other members yet.
@@ -102,12 +102,12 @@ impl Handler {
                 self.start_call(NewCall { target, ..call }, shard, started)
                     .await
             }
-            Err(problem) => Err(problem),
+            Err(error) => Err(error),
         };
-        let body = body.or_else(|problem| {
-            let why = why_unresolved(&problem, may_be_uninformed)
+        let body = body.or_else(|error| {
+            let why = why_unresolved(&error, may_be_uninformed)
                 .filter(|_| has_key)
-                .ok_or(problem)?;
+                .ok_or(error)?;
             let member = if target.starts_with('@') { "" } else { target };
             Result::Ok(CallBody::single(ready(Some(unchecked_key(member, why)))))
         })?;
@@ -146,7 +146,7 @@ impl Handler {
         head: &Parts,
     ) -> Result<Response<ResponseBody>> {
         if topic.starts_with(limits::OWN_TOPICS) {
-            return Err(Problem::invalid(CallError::Reserved.to_string()));
+            return Err(ApiError::invalid(CallError::Reserved.to_string()));
         }
         let (topic, mut room) = (name("topic", topic)?, 1);
         let (mut worker, mut shard, mut sent) = (None, None, None);
@@ -166,11 +166,11 @@ impl Handler {
         }
         if !(1..=AT_ONCE).contains(&room) {
             let detail = format!("`at_once` must be 1 to {AT_ONCE}, not {room}");
-            return Err(Problem::invalid(detail));
+            return Err(ApiError::invalid(detail));
         }
         if let Some(sent) = sent {
             if (room, worker, shard) != (1, None, None) {
-                return Err(Problem::invalid(
+                return Err(ApiError::invalid(
                     "`begin_on_delivery` cannot be combined with `at_once`, `session` or `shard`",
                 ));
             }
@@ -193,7 +193,7 @@ impl Handler {
             }
             (None, Some(_)) => {
                 let detail = "`shard` requires the `session` from the worker's `joined` line";
-                return Err(Problem::invalid(detail));
+                return Err(ApiError::invalid(detail));
             }
             (None, None) => {
                 let command = Command::Calls(CallCommand::Attend { topic, room });
@@ -250,7 +250,7 @@ impl Handler {
                 "status" => {
                     let given = value.parse();
                     status = given.map_err(|_| {
-                        Problem::invalid(format!("`status` must be 0 to 255, not {value:?}"))
+                        ApiError::invalid(format!("`status` must be 0 to 255, not {value:?}"))
                     })?;
                 }
                 _ => return Err(unknown_parameter(key, "status")),
@@ -269,7 +269,7 @@ impl Handler {
 }
 
 /// Why a valid target leads to no member now, although it may have earlier.
-fn why_unresolved(problem: &Problem, may_be_uninformed: bool) -> Option<Unknown> {
+fn why_unresolved(error: &ApiError, may_be_uninformed: bool) -> Option<Unknown> {
     let unlisted = match may_be_uninformed {
         true => Unknown::Silent,
         false => Unknown::MemberGone,
@@ -281,7 +281,7 @@ fn why_unresolved(problem: &Problem, may_be_uninformed: bool) -> Option<Unknown>
         (Kind::NoCoordinator, Unknown::Silent),
     ];
     let mut reasons = reasons.into_iter();
-    reasons.find_map(|(kind, why)| problem.is(kind).then_some(why))
+    reasons.find_map(|(kind, why)| error.is(kind).then_some(why))
 }
 
 /// Parses the target `@shard.GROUP.N`, or `@shard.GROUP` with `shard_key`. `None` for any other.
@@ -289,7 +289,7 @@ fn shard_of(target: &str, query: &[(String, String)]) -> Result<Option<ShardQuer
     let key = query.iter().rfind(|(name, _)| name == "shard_key");
     match (target.strip_prefix("@shard."), key) {
         (None, None) => Ok(None),
-        (None, Some(_)) => Err(Problem::invalid(
+        (None, Some(_)) => Err(ApiError::invalid(
             "`shard_key` requires the target @shard.GROUP",
         )),
         (Some(group), Some((_, key))) => Ok(Some(key_query(group_name(group)?, key))),
@@ -297,7 +297,7 @@ fn shard_of(target: &str, query: &[(String, String)]) -> Result<Option<ShardQuer
             let parts = rest.rsplit_once('.');
             let parts = parts.filter(|(_, shard)| shard.bytes().all(|byte| byte.is_ascii_digit()));
             let Some((group, shard)) = parts else {
-                return Err(Problem::invalid(format!(
+                return Err(ApiError::invalid(format!(
                     "the target {target:?} names no shard; use @shard.GROUP.N, or @shard.GROUP \
                      with `shard_key`"
                 )));
@@ -328,7 +328,7 @@ fn target_of(text: &str) -> Result<Target> {
         Some(_) | None => None,
     };
     target.ok_or_else(|| {
-        Problem::invalid(format!(
+        ApiError::invalid(format!(
             "invalid target {text:?}; use a member's name, @coordinator, @lock.NAME, \
              @shard.GROUP.N, @any.KEY=VALUE, @all or @all.KEY=VALUE"
         ))
@@ -341,7 +341,7 @@ fn one_of(what: &str, text: &str, [first, second]: [&str; 2]) -> Result<bool> {
         return Ok(text == first);
     }
     let detail = format!("`{what}` must be `{first}` or `{second}`, not {text:?}");
-    Err(Problem::invalid(detail))
+    Err(ApiError::invalid(detail))
 }
 
 /// Returns the time elapsed since `text`, which is in seconds of the client's `CLOCK_BOOTTIME`.
@@ -354,7 +354,7 @@ fn boot_time(what: &str, text: &str) -> Result<Duration> {
     let time = text.parse().ok().map(Duration::try_from_secs_f64);
     let Some(Ok(time)) = time else {
         let detail = format!("`{what}` must be a time in seconds of CLOCK_BOOTTIME, not {text:?}");
-        return Err(Problem::invalid(detail));
+        return Err(ApiError::invalid(detail));
     };
     Ok(time)
 }
@@ -363,7 +363,7 @@ fn deadline(text: &str) -> Result<Duration> {
     let given = humantime::parse_duration(text).ok();
     let given = given.filter(|given| !given.is_zero() && *given <= DEADLINE_MAX);
     given.ok_or_else(|| {
-        Problem::new(
+        ApiError::new(
             Kind::InvalidRequest,
             format!(
                 "`deadline` must be a positive duration of at most 1h, such as 500ms or 5s, \

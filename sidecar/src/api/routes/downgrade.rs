@@ -11,7 +11,7 @@ use smol::future::or;
 use super::handler::{Handler, Result, empty, json, unknown_parameter};
 use super::waiting::timeout;
 use crate::api::body::ResponseBody;
-use crate::api::problem::{Kind, Problem};
+use crate::api::error::{ApiError, Kind};
 use crate::shapes;
 
 /// The default time to wait for the members' confirmations.
@@ -35,7 +35,7 @@ impl Handler {
         let version = self.set_downgrade(true).await?;
         if version.number > limits::OLDEST_PROTOCOL {
             let detail = "another client has cancelled the downgrade; repeat `muster downgrade`";
-            return Err(Problem::new(Kind::DowngradeRefused, detail));
+            return Err(ApiError::new(Kind::DowngradeRefused, detail));
         }
         self.wait_until_prepared(longest).await?;
         let mut downgrade = Downgrade::default();
@@ -63,7 +63,7 @@ impl Handler {
                 let version = self.handle.read(Node::cluster_version);
                 if !version.is_held {
                     let detail = "another client has cancelled the downgrade";
-                    return Err(Problem::new(Kind::DowngradeRefused, detail));
+                    return Err(ApiError::new(Kind::DowngradeRefused, detail));
                 }
                 if version.unprepared.is_empty() {
                     return Ok(());
@@ -79,7 +79,7 @@ impl Handler {
                 humantime::format_duration(longest),
                 list(&self.handle.read(Node::cluster_version).unprepared)
             );
-            Problem::new(Kind::DowngradeUnconfirmed, detail)
+            ApiError::new(Kind::DowngradeUnconfirmed, detail)
         };
         self.wait(longest, or(prepared, self.until(|_| None)), late)
             .await

@@ -3,7 +3,7 @@
 use muster_swim::{App, MemberInfo, State};
 
 use super::handler::Result;
-use crate::api::problem::Problem;
+use crate::api::error::ApiError;
 use crate::shapes::STATES;
 
 /// A member must match every filter, and any one of the values of each filter.
@@ -33,7 +33,7 @@ impl Filter {
             if !STATES.contains(&word) {
                 let known = STATES.join(", ");
                 let detail = format!("invalid state {word:?}; use one of {known}");
-                return Err(Problem::invalid(detail));
+                return Err(ApiError::invalid(detail));
             }
             self.states.push(word.to_owned());
         }

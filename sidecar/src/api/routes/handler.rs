@@ -12,8 +12,8 @@ use hyper::{Response, StatusCode};
 use serde::Serialize;
 
 use crate::api::body::ResponseBody;
+use crate::api::error::ApiError;
 use crate::api::listener::{Caller, ListenerName};
-use crate::api::problem::Problem;
 use crate::api::state::Shared;
 
 /// The media type of JSON lines.
@@ -27,7 +27,7 @@ pub(crate) struct Handler {
     pub(crate) body_timeout: Duration,
 }
 
-pub(super) type Result<T> = std::result::Result<T, Problem>;
+pub(super) type Result<T> = std::result::Result<T, ApiError>;
 
 /// The body of a request, from hyper or from a test.
 pub(crate) trait RequestBody:
@@ -52,8 +52,8 @@ impl Deref for Handler {
     }
 }
 
-pub(super) fn unknown_parameter(key: &str, known: &str) -> Problem {
-    Problem::invalid(format!(
+pub(super) fn unknown_parameter(key: &str, known: &str) -> ApiError {
+    ApiError::invalid(format!(
         "unknown parameter {key:?}; this route accepts {known}"
     ))
 }

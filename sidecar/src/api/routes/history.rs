@@ -5,7 +5,7 @@ use hyper::{Response, StatusCode};
 use super::handler::{Handler, Result, json, unknown_parameter};
 use super::waiting::switch;
 use crate::api::body::ResponseBody;
-use crate::api::problem::{Kind, Problem};
+use crate::api::error::{ApiError, Kind};
 use crate::history::{Millis, Query, parse_timestamp};
 
 const DEFAULT_LIMIT: usize = 1000;
@@ -39,7 +39,7 @@ impl Handler {
                 }
             }
         }
-        let late = || Problem::new(Kind::TooManyWaiting, "too many queries of the history wait");
+        let late = || ApiError::new(Kind::TooManyWaiting, "too many queries of the history wait");
         let history = async { Ok(self.handle.history(query).await) };
         json(StatusCode::OK, &self.wait(QUEUED, history, late).await?)
     }
@@ -47,7 +47,7 @@ impl Handler {
 
 fn time(key: &str, text: &str) -> Result<Millis> {
     parse_timestamp(text).ok_or_else(|| {
-        Problem::invalid(format!(
+        ApiError::invalid(format!(
             "{key} is {text:?}, but must be a time in RFC 3339, such as 2026-01-02T03:04:05Z"
         ))
     })
@@ -55,6 +55,6 @@ fn time(key: &str, text: &str) -> Result<Millis> {
 
 fn limit(text: &str) -> Result<usize> {
     let limit = text.parse().ok().filter(|of| (1..=MAX_LIMIT).contains(of));
-    let invalid = || Problem::invalid(format!("limit is {text:?}, but must be 1 to {MAX_LIMIT}"));
+    let invalid = || ApiError::invalid(format!("limit is {text:?}, but must be 1 to {MAX_LIMIT}"));
     limit.ok_or_else(invalid)
 }

@@ -11,8 +11,8 @@ use super::handler::{Handler, RequestBody, Result, json, unknown_parameter};
 use super::waiting::switch;
 use crate::agent::{Command, CommandError, KeyCommand, Outcome, generate_key};
 use crate::api::body::ResponseBody;
+use crate::api::error::{ApiError, Kind};
 use crate::api::listener::Caller;
-use crate::api::problem::{Kind, Problem};
 use crate::history::Operation;
 use crate::settings::key_grace;
 use crate::shapes;
@@ -41,12 +41,12 @@ impl Handler {
         let key = match secret.as_str() {
             "" => generate_key().map_err(|error| {
                 let detail = format!("cannot generate a key: {error}; try again");
-                Problem::new(Kind::KeysNotKept, detail)
+                ApiError::new(Kind::KeysNotKept, detail)
             })?,
             text => {
                 // Accept a trailing newline, as in a key file.
                 let key = Key::parse(text.strip_suffix('\n').unwrap_or(text));
-                key.map_err(|error| Problem::invalid(error.to_string()))?
+                key.map_err(|error| ApiError::invalid(error.to_string()))?
             }
         };
         self.change_keys(KeyCommand::Add(key)).await
@@ -103,7 +103,7 @@ impl Handler {
         let late = || {
             let detail = "some members did not report their keys in time; check GET /v1/keys \
                 before you retry";
-            Problem::new(Kind::Unanswered, detail)
+            ApiError::new(Kind::Unanswered, detail)
         };
         let change = self.command(Command::Keys(command));
         let answer = self.wait(CHANGE, change, late).await?;
@@ -130,12 +130,12 @@ pub(super) fn printable_path(path: &str) -> Option<&str> {
 
 fn key_id(text: &str) -> Result<KeyId> {
     text.parse()
-        .map_err(|error: muster_swim::KeyError| Problem::invalid(error.to_string()))
+        .map_err(|error: muster_swim::KeyError| ApiError::invalid(error.to_string()))
 }
 
 fn parse_grace(text: &str) -> Result<Duration> {
     key_grace(text).ok_or_else(|| {
         let allowed = "a duration from 0s to 30d, such as 12h or 1d";
-        Problem::invalid(format!("`grace` must be {allowed}, not {text:?}"))
+        ApiError::invalid(format!("`grace` must be {allowed}, not {text:?}"))
     })
 }

@@ -13,8 +13,8 @@ use muster_swim::{Failure, FailureKind, Token};
 use super::handler::{Handler, Result, unknown_parameter};
 use crate::agent::Resumption;
 use crate::api::body::lease::{LeaseClient, LeaseRequest};
+use crate::api::error::{ApiError, Kind};
 use crate::api::listener::ReadCheck;
-use crate::api::problem::{Kind, Problem};
 use crate::api::request::client_clock::ClientClock;
 use crate::api::request::query::number;
 use crate::api::state::secrets::{Held, LeaseKind, Verified};
@@ -76,7 +76,7 @@ impl Handler {
         match self.secrets.verify_lease(kind, secret) {
             Verified::Valid(held) => Ok(Some(held)),
             Verified::Unsigned if self.handle.may_follow_unsigning_release() => Ok(None),
-            Verified::Unsigned | Verified::Invalid => Err(Problem::new(
+            Verified::Unsigned | Verified::Invalid => Err(ApiError::new(
                 Kind::StaleToken,
                 format!(
                     "this {} cannot be resumed, because its secret is not from an earlier process \
@@ -99,17 +99,17 @@ impl Handler {
             (Some(secret), Some(until)) => (secret, until),
             (None, None) => return Ok(will_resume(headers, subject)?.then_some(Resumption::Later)),
             (Some(_), None) | (None, Some(_)) => {
-                return Err(Problem::invalid(format!(
+                return Err(ApiError::invalid(format!(
                     "to resume a {subject}, give both `resume` and `until`: the last `secret` and \
                      `until` of its {state} lines"
                 )));
             }
         };
         let secret = secret.parse();
-        let secret = secret.map_err(|error| Problem::invalid(format!("`resume`: {error}")))?;
+        let secret = secret.map_err(|error| ApiError::invalid(format!("`resume`: {error}")))?;
         let seconds = until.parse().ok().filter(|until: &f64| until.is_finite());
         let Some(seconds) = seconds else {
-            return Err(Problem::invalid(format!(
+            return Err(ApiError::invalid(format!(
                 "`until` must be the number from the last {state} line, not {until:?}"
             )));
         };
@@ -126,7 +126,7 @@ pub(super) fn failure(given: &shapes::Failure) -> Result<Failure> {
     let mut kinds = FailureKind::ALL.iter();
     match kinds.find(|kind| kind.as_str() == given.reason) {
         Some(kind) => Ok(Failure::new(*kind, &given.detail)),
-        None => Err(Problem::invalid(
+        None => Err(ApiError::invalid(
             "`reason` must be error, check-failed or stalled",
         )),
     }
@@ -137,7 +137,7 @@ fn will_resume(headers: &HeaderMap, subject: &str) -> Result<bool> {
     match headers.get("muster-resume") {
         None => Ok(false),
         Some(value) if value == "new" => Ok(true),
-        Some(value) => Err(Problem::invalid(format!(
+        Some(value) => Err(ApiError::invalid(format!(
             "Muster-Resume must be `new` for a {subject}, not {value:?}"
         ))),
     }
@@ -156,5 +156,5 @@ pub(super) fn token(query: &[(String, String)]) -> Result<Option<Token>> {
 
 pub(super) fn required_token(query: &[(String, String)]) -> Result<Token> {
     let detail = "`token` is required; use the fencing token from the lock's `held` line";
-    token(query)?.ok_or_else(|| Problem::invalid(detail))
+    token(query)?.ok_or_else(|| ApiError::invalid(detail))
 }

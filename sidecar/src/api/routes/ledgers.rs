@@ -9,8 +9,8 @@ use super::handler::{Handler, RequestBody, Result, empty, json, unknown_paramete
 use crate::access::RightKind;
 use crate::agent::{Command, LedgerCommand, Outcome};
 use crate::api::body::ResponseBody;
+use crate::api::error::{ApiError, Kind};
 use crate::api::listener::Caller;
-use crate::api::problem::{Kind, Problem};
 use crate::api::request::app_id;
 use crate::api::request::query::{name, number};
 use crate::shapes::{LeftLedger, LeftLedgers, WrittenLedger};
@@ -70,12 +70,12 @@ impl Handler {
                 .handle
                 .write_app_ledger(app, ledger)
                 .await
-                .map_err(Problem::from),
+                .map_err(ApiError::from),
             None => self.ask_ledgers(LedgerCommand::Write(ledger)).await,
         };
-        let explain = |problem: Problem| match problem.is(Kind::Closed) {
-            true => self.why_closed(of, app).unwrap_or(problem),
-            false => problem,
+        let explain = |error: ApiError| match error.is(Kind::Closed) {
+            true => self.why_closed(of, app).unwrap_or(error),
+            false => error,
         };
         match written.map_err(explain)? {
             LedgerAnswer::Written {
@@ -111,7 +111,7 @@ impl Handler {
                         "`state` must be `dead`, not {value:?}: only orphaned \
                         ledgers can be listed"
                     );
-                    return Err(Problem::invalid(detail));
+                    return Err(ApiError::invalid(detail));
                 }
                 _ => return Err(unknown_parameter(key, "state")),
             }
@@ -186,7 +186,7 @@ fn is_owned_by_app(headers: &HeaderMap) -> Result<bool> {
     match headers.get("muster-owner") {
         None => Ok(false),
         Some(value) if value == "app" => Ok(true),
-        Some(value) => Err(Problem::invalid(format!(
+        Some(value) => Err(ApiError::invalid(format!(
             "Muster-Owner must be `app`, not {value:?}"
         ))),
     }

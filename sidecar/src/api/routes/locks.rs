@@ -19,8 +19,8 @@ use crate::agent::{Command, CommandError, LockCommand, Outcome, Watching};
 use crate::api::body::ResponseBody;
 use crate::api::body::lease::LeaseStream;
 use crate::api::body::lock::LockBody;
+use crate::api::error::{ApiError, Kind};
 use crate::api::listener::Caller;
-use crate::api::problem::{Kind, Problem};
 use crate::api::request::query::name;
 use crate::api::state::secrets::LeaseKind;
 use crate::shapes;
@@ -85,9 +85,9 @@ impl Handler {
         if let Some(LockUpdate::Refused { error, .. }) = stream.first() {
             let is_unsure = matches!(error, LockError::Unsure(_));
             return Err(if is_unsure && self.handle.read(Node::is_draining_locks) {
-                Problem::new(drained, shapes::DRAINED)
+                ApiError::new(drained, shapes::DRAINED)
             } else if is_unsure && is_ineligible {
-                Problem::new(Kind::LockHeld, shapes::INELIGIBLE)
+                ApiError::new(Kind::LockHeld, shapes::INELIGIBLE)
             } else {
                 CommandError::Lock(error.clone()).into()
             });
@@ -178,7 +178,7 @@ impl Handler {
         let token = required_token(query)?;
         let value = self.read(body, limits::LOCK_VALUE_BYTES).await?;
         let value = String::from_utf8(value.into())
-            .map_err(|_| Problem::invalid("a lock's value must be valid UTF-8"))?;
+            .map_err(|_| ApiError::invalid("a lock's value must be valid UTF-8"))?;
         let command = LockCommand::Publish { name, token, value };
         self.command(Command::Locks(command)).await?;
         Ok(empty(StatusCode::NO_CONTENT))
@@ -233,7 +233,7 @@ fn priority(text: &str) -> Result<i16> {
         .ok()
         .filter(|given| (-most..=most).contains(given));
     given.ok_or_else(|| {
-        Problem::invalid(format!(
+        ApiError::invalid(format!(
             "`priority` must be an integer from -{most} to {most}, not {text:?}"
         ))
     })
@@ -241,7 +241,7 @@ fn priority(text: &str) -> Result<i16> {
 
 fn timeout(text: &str) -> Result<Duration> {
     humantime::parse_duration(text).map_err(|_| {
-        Problem::invalid(format!(
+        ApiError::invalid(format!(
             "`timeout` must be a duration such as 0s, 500ms or 30s, not {text:?}; omit it to wait \
              indefinitely"
         ))

@@ -40,9 +40,9 @@ use self::handler::{RequestBody, Result, json, whole};
 use self::services::Form;
 use self::table::{Endpoint, Route};
 use super::body::ResponseBody;
+use super::error::{ApiError, Kind};
 use super::listener::slots::Usage;
 use super::listener::{Caller, ListenerName, Traffic};
-use super::problem::{Kind, Problem};
 use super::request::client_clock::ClientClock;
 use super::request::query::parameters;
 use crate::access::Class;
@@ -114,7 +114,7 @@ impl Handler {
                 }
                 response
             }
-            Err(problem) => problem.respond(path).map(ResponseBody::Whole),
+            Err(error) => error.respond(path).map(ResponseBody::Whole),
         };
         self.traffic().count(response.status());
         if self.listener != ListenerName::Socket {
@@ -141,7 +141,7 @@ impl Handler {
                  `always`; stop its container or remove its pod, and then run `muster remove \
                  {name}` on another member"
             );
-            return Err(Problem::new(Kind::NotAllowed, detail));
+            return Err(ApiError::new(Kind::NotAllowed, detail));
         }
         self.command(Command::Leave).await?;
         self.status(StatusCode::OK)
@@ -162,7 +162,7 @@ impl Handler {
         {
             let detail = "this address serves only GET /healthz, /readyz and /metrics; use the \
                 agent's UNIX socket, or the address in its setting `http`";
-            return Err(Problem::new(Kind::NotAllowed, detail));
+            return Err(ApiError::new(Kind::NotAllowed, detail));
         }
         if self.listener == ListenerName::Http
             && let Some(page) = super::ui::serve(&head.method, head.uri.path())
@@ -178,7 +178,7 @@ impl Handler {
         let argument = arguments.next().unwrap_or_default();
         let second = arguments.next().unwrap_or_default();
         let query = parameters(head.uri.query().unwrap_or_default())
-            .map_err(|error| Problem::invalid(format!("invalid query: {error}")))?;
+            .map_err(|error| ApiError::invalid(format!("invalid query: {error}")))?;
         caller.require(class, &self.rules(), &head.method)?;
         if class == Class::App {
             if let Some((kind, position)) = endpoint.right()
@@ -438,7 +438,7 @@ fn no_parameters(query: &[(String, String)]) -> Result<()> {
         None => Ok(()),
         Some((key, _)) => {
             let detail = format!("this route takes no parameters; remove {key:?}");
-            Err(Problem::invalid(detail))
+            Err(ApiError::invalid(detail))
         }
     }
 }

@@ -5,8 +5,8 @@ use hyper::{Response, StatusCode};
 
 use super::handler::{Handler, Result, json, whole};
 use crate::api::body::ResponseBody;
+use crate::api::error::{ApiError, Kind};
 use crate::api::metrics::{self, Exposition};
-use crate::api::problem::{Kind, Problem};
 use crate::api::state::readiness::why_not_ready;
 use crate::shapes::Probe;
 
@@ -24,7 +24,7 @@ impl Handler {
         if self.handle.is_stuck() {
             let detail = "the protocol loop is far behind schedule; check the load on this host, \
                 and restart the agent if this persists";
-            return Err(Problem::new(Kind::Stuck, detail));
+            return Err(ApiError::new(Kind::Stuck, detail));
         }
         passed()
     }
@@ -33,7 +33,7 @@ impl Handler {
     pub(super) fn readyz(&self) -> Result<Response<ResponseBody>> {
         match self.not_ready() {
             None => passed(),
-            Some(why) => Err(Problem::new(Kind::NotReady, why)),
+            Some(why) => Err(ApiError::new(Kind::NotReady, why)),
         }
     }
 

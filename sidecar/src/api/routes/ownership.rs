@@ -19,8 +19,8 @@ use super::succession::failover_parameters;
 use super::table::Endpoint;
 use crate::access::{Class, Peer};
 use crate::agent::{CommandError, LedgerCommand, LockCommand};
+use crate::api::error::{ApiError, Kind};
 use crate::api::listener::Caller;
-use crate::api::problem::{Kind, Problem};
 use crate::api::request::query::name;
 use crate::api::state::ledger_owners::Claim;
 use crate::api::state::sessions::Holding;
@@ -125,7 +125,7 @@ impl Handler {
         let holding = attachment.map(|attachment| Holding::App(app.to_owned(), attachment));
         match holding.is_none_or(|holding| self.sessions.is_held_by(&holding, peer.uid)) {
             true => Ok(()),
-            false => Err(Problem::not_own(&format!("the app {app:?}"), peer)),
+            false => Err(ApiError::not_own(&format!("the app {app:?}"), peer)),
         }
     }
 
@@ -156,7 +156,7 @@ impl Handler {
         {
             Some(consumer) if self.sessions.is_held_by(&consumer, peer.uid) => Ok(()),
             Some(consumer) if self.sessions.is_held(&consumer) => {
-                Err(Problem::not_own(&format!("the call {}", offer.0), peer))
+                Err(ApiError::not_own(&format!("the call {}", offer.0), peer))
             }
             Some(_) | None => Err(CommandError::Offer(OfferError::Gone).into()),
         }
@@ -185,7 +185,7 @@ impl Handler {
             .read(|node| self.ledger_owners.claim(node, name, peer.uid));
         match claim.owner() == peer.uid || self.rules().grants(peer, Class::Admin) {
             true => Ok(claim),
-            false => Err(Problem::not_own(&format!("the ledger {name:?}"), peer)),
+            false => Err(ApiError::not_own(&format!("the ledger {name:?}"), peer)),
         }
     }
 
@@ -200,7 +200,7 @@ impl Handler {
         let mut holders = found.iter().filter_map(|lock| lock.holder.as_ref());
         // A former holder gets the same answer as in any other class.
         Err(match holders.any(|holder| holder.token == token) {
-            true => Problem::not_own(&format!("the lock {lock:?}"), peer),
+            true => ApiError::not_own(&format!("the lock {lock:?}"), peer),
             false => CommandError::Lock(LockError::Stale(lock)).into(),
         })
     }
@@ -208,7 +208,7 @@ impl Handler {
     async fn require_own_lock_ledger(&self, peer: &Peer, lock: &str, token: Token) -> Result<()> {
         self.await_resumed_holder(token).await;
         match self.require_own_lock(peer, lock, token).await {
-            Err(problem) if problem.is(Kind::StaleToken) => Err(LockLedgerError::NotHolder.into()),
+            Err(error) if error.is(Kind::StaleToken) => Err(LockLedgerError::NotHolder.into()),
             // The coordinator may have confirmed a resumed lock meanwhile.
             Err(_) if self.sessions.is_held_by(&Holding::Lock(token), peer.uid) => Ok(()),
             result => result,
@@ -229,7 +229,7 @@ impl Handler {
         let me = self.handle.read(|node| node.identity().name);
         match run.member == me.as_str() && run.user == Some(self.user_names.of(peer.uid).await) {
             true => Ok(()),
-            false => Err(Problem::not_own(&format!("the run of {lock:?}"), peer)),
+            false => Err(ApiError::not_own(&format!("the run of {lock:?}"), peer)),
         }
     }
 
@@ -263,6 +263,6 @@ impl Handler {
         is_orphaned()
             .await?
             .then_some(())
-            .ok_or_else(|| Problem::not_own(&what, peer))
+            .ok_or_else(|| ApiError::not_own(&what, peer))
     }
 }

@@ -10,7 +10,7 @@ use super::handler::{Handler, Result, empty, json};
 use super::state::status;
 use crate::agent::{DismissError, Handle};
 use crate::api::body::ResponseBody;
-use crate::api::problem::{Kind, Problem};
+use crate::api::error::{ApiError, Kind};
 use crate::api::state::client_limits;
 use crate::api::state::readiness::why_not_ready;
 use crate::problems::TroubledMember;
@@ -39,7 +39,7 @@ impl Handler {
                 DismissError::Unknown(_) => Kind::InvalidRequest,
                 DismissError::NoCoordinator => Kind::NoCoordinator,
             };
-            Problem::new(kind, error.to_string())
+            ApiError::new(kind, error.to_string())
         })?;
         Ok(empty(StatusCode::NO_CONTENT))
     }

@@ -9,7 +9,7 @@ use smol::Timer;
 use zeroize::Zeroizing;
 
 use super::handler::{Handler, RequestBody, Result};
-use crate::api::problem::{Kind, Problem};
+use crate::api::error::{ApiError, Kind};
 use crate::shapes;
 
 /// The size limit for `POST /v1/join`: the most seeds of the greatest length, plus room for JSON.
@@ -30,7 +30,7 @@ impl Handler {
         expect_type(headers, &TEXT_TYPES)?;
         let bytes = self.read(body, limits::TAGS_BYTES).await?;
         String::from_utf8(bytes.into())
-            .map_err(|_| Problem::invalid("a tag's value must be valid UTF-8"))
+            .map_err(|_| ApiError::invalid("a tag's value must be valid UTF-8"))
     }
 
     /// Reads a key, or an empty body. Errors never quote the body.
@@ -42,7 +42,7 @@ impl Handler {
         expect_type(headers, &TEXT_TYPES)?;
         let bytes = self.read(body, KEY_BYTES).await?;
         let text = std::str::from_utf8(&bytes).map(|text| Zeroizing::new(text.to_owned()));
-        text.map_err(|_| Problem::invalid("a key must be 44 characters of base64"))
+        text.map_err(|_| ApiError::invalid("a key must be 44 characters of base64"))
     }
 
     pub(super) async fn seeds<B: RequestBody>(
@@ -55,7 +55,7 @@ impl Handler {
             .await?;
         if !(1..=limits::SEEDS).contains(&join.seeds.len()) {
             let most = limits::SEEDS;
-            return Err(Problem::invalid(format!(
+            return Err(ApiError::invalid(format!(
                 "give at least one seed and at most {most}, each as host:port"
             )));
         }
@@ -65,7 +65,7 @@ impl Handler {
     /// Reads the whole body, enforcing the body timeout and a size of at most `limit` bytes.
     pub(super) async fn read<B: RequestBody>(&self, body: B, limit: usize) -> Result<Bytes> {
         let too_large = || {
-            Problem::new(
+            ApiError::new(
                 Kind::BodyTooLarge,
                 format!("the request body exceeds this route's limit of {limit} bytes"),
             )
@@ -83,12 +83,12 @@ impl Handler {
         match smol::future::or(whole, late).await {
             Some(Ok(body)) => Ok(body.to_bytes()),
             Some(Err(error)) if error.is::<LengthLimitError>() => Err(too_large()),
-            Some(Err(error)) => Err(Problem::invalid(format!(
+            Some(Err(error)) => Err(ApiError::invalid(format!(
                 "cannot read the request body: {error}"
             ))),
             None => {
                 let detail = format!("send the whole body within {:?}", self.body_timeout);
-                Err(Problem::new(Kind::BodyTimeout, detail))
+                Err(ApiError::new(Kind::BodyTimeout, detail))
             }
         }
     }
@@ -108,14 +108,14 @@ impl Handler {
             )
             .await?;
         if recover.survivors.is_empty() {
-            return Err(Problem::invalid(
+            return Err(ApiError::invalid(
                 "`survivors` must list every member that still responds",
             ));
         }
         let name = |text: &String| {
-            let problem =
-                |error| Problem::invalid(format!("invalid member name {text:?}: {error}"));
-            Name::new(text).map_err(problem)
+            let invalid =
+                |error| ApiError::invalid(format!("invalid member name {text:?}: {error}"));
+            Name::new(text).map_err(invalid)
         };
         recover.survivors.iter().map(name).collect()
     }
@@ -170,7 +170,7 @@ const JSON_TYPES: [&str; 2] = ["application/json", "application/x-www-form-urlen
 
 fn parsed<T: DeserializeOwned>(bytes: &[u8], example: &str) -> Result<T> {
     serde_json::from_slice(bytes).map_err(|error| {
-        Problem::invalid(format!("the body is not of the form {example}: {error}"))
+        ApiError::invalid(format!("the body is not of the form {example}: {error}"))
     })
 }
 
@@ -198,5 +198,5 @@ fn expect_type(headers: &HeaderMap, accepted: &[&str]) -> Result<()> {
         "unsupported content type {given:?}; send `Content-Type: {}` in UTF-8",
         accepted[0]
     );
-    Err(Problem::new(Kind::UnsupportedMediaType, detail))
+    Err(ApiError::new(Kind::UnsupportedMediaType, detail))
 }

@@ -6,9 +6,9 @@ use hyper::http::request::Parts;
 use super::handler::{Handler, Result};
 use super::table::{self, Endpoint, Route};
 use crate::access::{Class, Requester, RightKind};
+use crate::api::error::{ApiError, Kind};
 use crate::api::listener::Caller;
 use crate::api::listener::admission::Admission;
-use crate::api::problem::{Kind, Problem};
 
 impl Handler {
     /// Finds a request's route. A tag needs an administrator, unless rights say who may set it.
@@ -66,6 +66,6 @@ impl Handler {
             "user {user} lacks the right {right}; the request came from {peer}. To grant it, add \
              \"{user} {right}\" to the setting `app_rights`, and run `muster reload`"
         );
-        Err(Problem::new(Kind::NotAllowed, detail))
+        Err(ApiError::new(Kind::NotAllowed, detail))
     }
 }

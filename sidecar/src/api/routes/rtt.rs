@@ -6,7 +6,7 @@ use muster_swim::limits;
 use super::handler::{Handler, Result, json, unknown_parameter};
 use crate::agent::Selection;
 use crate::api::body::ResponseBody;
-use crate::api::problem::{Kind, Problem};
+use crate::api::error::{ApiError, Kind};
 use crate::api::request::query::name;
 
 impl Handler {
@@ -21,7 +21,7 @@ impl Handler {
                 "member" if self.handle.read(|node| node.member(value).is_none()) => {
                     let detail =
                         format!("no member {value:?} is known to this agent; see `muster members`");
-                    return Err(Problem::new(Kind::NoSuchMember, detail));
+                    return Err(ApiError::new(Kind::NoSuchMember, detail));
                 }
                 "member" => drop(selection.members.insert(name("member", value)?)),
                 _ => return Err(unknown_parameter(key, "zone and member")),
@@ -30,7 +30,7 @@ impl Handler {
         let (named, most) = (selection.members.len(), limits::LATENCY_MEMBERS);
         if named > most {
             let detail = format!("at most {most} members can be measured at once, not {named}");
-            return Err(Problem::invalid(detail));
+            return Err(ApiError::invalid(detail));
         }
         json(StatusCode::OK, &*self.handle.rtt(selection).await?)
     }

@@ -10,8 +10,8 @@ use super::handler::{Handler, RequestBody, Result, empty, json, unknown_paramete
 use super::leases::required_token;
 use crate::agent::{CommandError, RunOf};
 use crate::api::body::ResponseBody;
+use crate::api::error::{ApiError, Kind};
 use crate::api::listener::Caller;
-use crate::api::problem::{Kind, Problem};
 use crate::api::request::client_clock::ClientClock;
 use crate::api::request::query::name;
 use crate::shapes;
@@ -39,11 +39,11 @@ impl Handler {
             }
         }
         let min_hold = min_hold
-            .ok_or_else(|| Problem::invalid("`min_hold` must be a duration, such as 30s"))?;
+            .ok_or_else(|| ApiError::invalid("`min_hold` must be a duration, such as 30s"))?;
         let user = self.user_of(caller).await;
         match self.handle.begin_run(held, min_hold, due, user).await {
             Ok(decision) => json(StatusCode::OK, &shapes::run_decision(&decision)),
-            Err(CommandError::Lock(LockError::TooManyLocks)) => Err(Problem::new(
+            Err(CommandError::Lock(LockError::TooManyLocks)) => Err(ApiError::new(
                 Kind::LocksFull,
                 "too many cron jobs are running or within their --min-hold; shorten that",
             )),
@@ -89,7 +89,7 @@ fn past_time(text: &str, clock: ClientClock) -> Result<Duration> {
     let seconds = seconds.filter(|at| (0.0..=clock.now()).contains(at));
     let time = seconds.map(|at| Duration::try_from_secs_f64(clock.convert_back(at)));
     time.map(|time| time.unwrap_or_default()).ok_or_else(|| {
-        Problem::invalid(format!(
+        ApiError::invalid(format!(
             "`due` must be a past reading of CLOCK_BOOTTIME in seconds, not {text:?}"
         ))
     })
@@ -109,7 +109,7 @@ fn outcome(query: &[(String, String)]) -> Result<RunOutcome> {
         ("exited", Ok(Some(status))) => Ok(RunOutcome::Exited(status)),
         ("interrupted", Ok(_)) => Ok(RunOutcome::Interrupted),
         ("not-started", Ok(_)) => Ok(RunOutcome::NotStarted),
-        _ => Err(Problem::invalid(
+        _ => Err(ApiError::invalid(
             "`state` must be interrupted, not-started, or exited with a `status` from 0 to 255",
         )),
     }

@@ -18,7 +18,7 @@ use super::handler::{Handler, Result, empty, unknown_parameter, whole};
 use super::waiting::{duration, switch};
 use crate::agent::Drain;
 use crate::api::body::ResponseBody;
-use crate::api::problem::{Kind, Problem};
+use crate::api::error::{ApiError, Kind};
 use crate::catalog::{ServiceEntry, Snapshot, endpoint_hash, has_tags};
 use crate::shapes;
 
@@ -81,7 +81,7 @@ impl Handler {
         }
         let snapshot = catalog.snapshot();
         if let Some(why) = selection.refusal(&snapshot) {
-            return Err(Problem::new(Kind::NotSynchronized, why));
+            return Err(ApiError::new(Kind::NotSynchronized, why));
         }
         let text = shared
             .get(snapshot.revision, self.render_services(selection, snapshot))
@@ -158,7 +158,7 @@ impl Handler {
                 ("wait", _) => selection.wait = Some(duration(key, value)?),
                 ("since", _) => {
                     let invalid = |_| {
-                        Problem::invalid(format!(
+                        ApiError::invalid(format!(
                             "`since` must be a `cursor` of this route, not {value:?}"
                         ))
                     };

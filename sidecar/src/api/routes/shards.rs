@@ -17,7 +17,7 @@ use crate::agent::Resumption;
 use crate::api::body::ResponseBody;
 use crate::api::body::lease::LeaseStream;
 use crate::api::body::shard_worker::WorkerBody;
-use crate::api::problem::Problem;
+use crate::api::error::ApiError;
 use crate::api::request::query::{name, number};
 use crate::api::state::secrets::LeaseKind;
 use crate::shapes;
@@ -140,7 +140,7 @@ impl Handler {
                 _ => return Err(unknown_parameter(key, "key, shard")),
             };
             if selected.replace(one).is_some() {
-                return Err(Problem::invalid("give only one `key` or one `shard`"));
+                return Err(ApiError::invalid("give only one `key` or one `shard`"));
             }
         }
         self.show_shards(selected.unwrap_or(ShardQuery::Table(group)))
@@ -191,7 +191,7 @@ fn worker_parameters<'a>(
         }
     }
     let Some(count) = count else {
-        return Err(Problem::invalid(format!(
+        return Err(ApiError::invalid(format!(
             "`count` is required: the number of shards in the group, from 1 to {}",
             limits::GROUP_SHARDS
         )));
@@ -217,7 +217,7 @@ pub(super) fn shard_number(text: &str) -> Result<u32> {
     let shard = shard.filter(|shard| *shard < limits::GROUP_SHARDS);
     shard.ok_or_else(|| {
         let last = limits::GROUP_SHARDS - 1;
-        Problem::invalid(format!(
+        ApiError::invalid(format!(
             "a shard must be a number from 0 to {last}, not {text:?}"
         ))
     })
@@ -226,7 +226,7 @@ pub(super) fn shard_number(text: &str) -> Result<u32> {
 /// The error does not quote the text, which may be most of a valid session.
 pub(super) fn session(text: &str) -> Result<WorkerId> {
     shapes::parse_session(text).ok_or_else(|| {
-        Problem::invalid("`session` must be the 16 hexadecimal digits from the `joined` line")
+        ApiError::invalid("`session` must be the 16 hexadecimal digits from the `joined` line")
     })
 }
 
@@ -239,13 +239,13 @@ pub(super) fn required_session(query: &[(String, String)]) -> Result<WorkerId> {
         }
     }
     worker.ok_or_else(|| {
-        Problem::invalid("`session` is required; use the one from the worker's `joined` line")
+        ApiError::invalid("`session` is required; use the one from the worker's `joined` line")
     })
 }
 
 fn duration(parameter: &str, text: &str) -> Result<Duration> {
     humantime::parse_duration(text).map_err(|_| {
-        Problem::invalid(format!(
+        ApiError::invalid(format!(
             "`{parameter}` must be a duration such as 500ms or 30s, not {text:?}"
         ))
     })

@@ -16,7 +16,7 @@ use crate::agent::events::Types;
 use crate::agent::{Paths, StoreMetrics};
 use crate::api::body::member_list::MemberList;
 use crate::api::body::{Chunked, EventStream, ResponseBody};
-use crate::api::problem::{Kind, Problem};
+use crate::api::error::{ApiError, Kind};
 use crate::clock::Clock;
 use crate::problems::{SLOW_DISK_ADVICE, describe_slow_disk};
 use crate::shapes::{self, Cursor, STATES};
@@ -116,7 +116,7 @@ impl Handler {
         let left = RECORDS.saturating_sub(self.handle.clock().now().since(since));
         let has_all = |node: &Node| node.lacks_records_since().is_none();
         if !left.is_zero() {
-            let late = || Problem::new(Kind::Unanswered, "not all records arrived in time");
+            let late = || ApiError::new(Kind::Unanswered, "not all records arrived in time");
             drop(
                 self.wait(left, self.until(|node| has_all(node).then_some(())), late)
                     .await,
@@ -159,7 +159,7 @@ impl Handler {
                 "since" => since = Some(cursor("since", value)?),
                 "types" => types = Types::parse(value).map_err(|word| unknown_type(&word))?,
                 "service" if value.is_empty() => {
-                    return Err(Problem::invalid(
+                    return Err(ApiError::invalid(
                         "service is empty; name a service, or omit it",
                     ));
                 }
@@ -200,12 +200,12 @@ impl Handler {
     }
 }
 
-pub(super) fn no_such_member(name: &str) -> Problem {
+pub(super) fn no_such_member(name: &str) -> ApiError {
     let detail = format!(
         "no member {name:?} is known to this agent; GET /v1/members lists the members. Names are \
          case-sensitive, and special characters in a path must be percent-encoded"
     );
-    Problem::new(Kind::NoSuchMember, detail)
+    ApiError::new(Kind::NoSuchMember, detail)
 }
 
 /// The status without the timing. That and `not_alive` each take a pass over all members.
@@ -337,13 +337,13 @@ fn cursor(source: &str, text: &str) -> Result<Cursor> {
     text.parse().map_err(|error| {
         let advice = "use the id of an event or the `cursor` from GET /v1/members, or omit it to \
             start with the next event";
-        Problem::invalid(format!(
+        ApiError::invalid(format!(
             "{source} {text:?} is not a cursor: {error}; {advice}"
         ))
     })
 }
 
-fn unknown_type(word: &str) -> Problem {
+fn unknown_type(word: &str) -> ApiError {
     let known = Types::known().collect::<Vec<_>>().join(", ");
-    Problem::invalid(format!("unknown event type {word:?}; use one of {known}"))
+    ApiError::invalid(format!("unknown event type {word:?}; use one of {known}"))
 }

@@ -10,8 +10,8 @@ use super::handler::{Handler, RequestBody, Result, empty, json, unknown_paramete
 use super::leases::{failure, required_token};
 use crate::agent::{CommandError, LockCommand};
 use crate::api::body::ResponseBody;
+use crate::api::error::{ApiError, Kind};
 use crate::api::listener::Caller;
-use crate::api::problem::{Kind, Problem};
 use crate::api::request::query::name;
 use crate::shapes;
 
@@ -95,7 +95,7 @@ impl Handler {
                     "lock {of:?} has no waiter{place} that could take it, so it was not moved; \
                      start a standby, or see `muster explain --lock` for why one is passed over"
                 );
-                Err(Problem::new(Kind::NoWaiter, detail))
+                Err(ApiError::new(Kind::NoWaiter, detail))
             }
             Err(error) => Err(error.into()),
         }
@@ -151,13 +151,13 @@ impl Handler {
             .await
         {
             Ok(()) => self.show_lock(of).await,
-            Err(CommandError::Lock(LockError::Free(lock))) => Err(Problem::new(
+            Err(CommandError::Lock(LockError::Free(lock))) => Err(ApiError::new(
                 Kind::LockFree,
                 format!(
                     "lock {lock:?} is neither held, awaited nor paused; `muster locks` lists the names"
                 ),
             )),
-            Err(CommandError::Lock(LockError::TooManyLocks)) => Err(Problem::new(
+            Err(CommandError::Lock(LockError::TooManyLocks)) => Err(ApiError::new(
                 Kind::LocksFull,
                 format!(
                     "{} locks are already paused: resume some first",
@@ -209,7 +209,7 @@ pub(super) fn duration(
         .filter(|given| (least..=most).contains(given))
         .ok_or_else(|| {
             let [least, most] = [least, most].map(humantime::format_duration);
-            Problem::invalid(format!(
+            ApiError::invalid(format!(
                 "`{key}` must be a duration from {least} to {most}, such as 30s, not {text:?}"
             ))
         })

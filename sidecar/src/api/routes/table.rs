@@ -5,7 +5,7 @@ use hyper::Method;
 use super::handler::Result;
 use crate::access::Class::{self, Admin, App, Read};
 use crate::access::RightKind;
-use crate::api::problem::{Kind, Problem};
+use crate::api::error::{ApiError, Kind};
 use crate::api::request::query::decode;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -242,7 +242,7 @@ pub(super) fn find(path: &str, method: &Method) -> Result<Route> {
     else {
         let paths: Vec<&str> = ROUTES.iter().map(|(pattern, ..)| *pattern).collect();
         let detail = format!("unknown path {path:?}; the paths are {}", paths.join(", "));
-        return Err(Problem::new(Kind::NoSuchRoute, detail));
+        return Err(ApiError::new(Kind::NoSuchRoute, detail));
     };
     let wanted = if method == Method::HEAD {
         "GET"
@@ -253,11 +253,11 @@ pub(super) fn find(path: &str, method: &Method) -> Result<Route> {
         let names: Vec<&str> = methods.iter().map(|(name, _)| *name).collect();
         let names = names.join(", ").replace("GET", "GET, HEAD");
         let detail = format!("{path} supports {names}, not {method}");
-        return Err(Problem::wrong_method(&names, detail));
+        return Err(ApiError::wrong_method(&names, detail));
     };
     let decoded = arguments.into_iter().map(|argument| {
         decode(argument)
-            .map_err(|error| Problem::invalid(format!("invalid path {path:?}: {error}")))
+            .map_err(|error| ApiError::invalid(format!("invalid path {path:?}: {error}")))
     });
     let arguments = decoded.collect::<Result<_>>()?;
     Ok(Route {

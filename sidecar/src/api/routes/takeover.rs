@@ -9,7 +9,7 @@ use muster_swim::{AppId, Attachment, Lifecycle, Node, Quorum};
 use super::handler::{Handler, Result, empty};
 use crate::agent::CommandError;
 use crate::api::body::ResponseBody;
-use crate::api::problem::{Kind, Problem};
+use crate::api::error::{ApiError, Kind};
 use crate::api::request::app_id::{self, OwnApp};
 use crate::api::state::readiness::why_not_ready;
 use crate::api::state::sessions::Holding;
@@ -37,7 +37,7 @@ impl Handler {
         let now = || self.handle.clock().now();
         let refusal = |why: String| {
             let detail = format!("others may have taken over the app's work, so stop it: {why}");
-            Problem::new(Kind::NoCoordinator, detail)
+            ApiError::new(Kind::NoCoordinator, detail)
         };
         let settled = |node: &Node| match why_not_ready(node, now()) {
             None => Some(Ok(())),
@@ -66,7 +66,7 @@ impl Handler {
                 "the app {app:?} is not attached to this member, so others may have taken over its \
                  ledger; attach the app again before it writes"
             );
-            Problem::new(Kind::Closed, detail)
+            ApiError::new(Kind::Closed, detail)
         };
         let (attachment, is_up) = match self.handle.read(known) {
             Some(known) => known,
@@ -101,7 +101,7 @@ impl Handler {
     }
 
     /// The reason why a process with this `id` no longer owns the app's ledger, if there is one.
-    pub(super) fn why_closed(&self, app: &str, id: Option<AppId>) -> Option<Problem> {
+    pub(super) fn why_closed(&self, app: &str, id: Option<AppId>) -> Option<ApiError> {
         let history = self.handle.read(|node| node.ledger_history(app));
         if id.is_some() && id != history.as_ref().and_then(|of| of.app_id) {
             return Some(ended(app));
@@ -111,14 +111,14 @@ impl Handler {
             "the ledger of {app:?} was offered for takeover while the agent restarted or was cut \
              off; abandon the work in it, then write an empty ledger or create a new attachment"
         );
-        Some(Problem::new(Kind::Closed, detail))
+        Some(ApiError::new(Kind::Closed, detail))
     }
 }
 
-fn ended(app: &str) -> Problem {
+fn ended(app: &str) -> ApiError {
     let detail = format!(
         "this process belongs to an attachment of {app:?} that has ended, so others may have taken \
          over its ledger; abandon the work in it, and restart the process"
     );
-    Problem::new(Kind::Closed, detail)
+    ApiError::new(Kind::Closed, detail)
 }

@@ -8,7 +8,7 @@ use muster_swim::{Incarnation, Instance, MemberInfo};
 
 use super::handler::{Handler, Result, empty};
 use crate::api::body::ResponseBody;
-use crate::api::problem::Problem;
+use crate::api::error::ApiError;
 use crate::shapes::Cursor;
 
 /// The response header with the version that includes a change.
@@ -32,7 +32,7 @@ impl Version {
             Some(Version(Instance(origin), Incarnation(incarnation)))
         });
         version.ok_or_else(|| {
-            Problem::invalid(format!(
+            ApiError::invalid(format!(
                 "invalid at_least_incarnation {text:?}; use the `Muster-Incarnation` header from \
                  the response to a tag change"
             ))

@@ -10,7 +10,7 @@ use super::handler::{Handler, Result};
 use super::table::Endpoint;
 use super::version::Version;
 use crate::agent::{Command, Outcome};
-use crate::api::problem::{Kind, Problem};
+use crate::api::error::{ApiError, Kind};
 use crate::api::request::query::parameters;
 
 /// The longest timeout that a client can request.
@@ -42,11 +42,11 @@ impl Freshness {
     pub(super) fn take(&mut self, key: &str, value: &str) -> Result<bool> {
         match key {
             "at_least" => {
-                let problem = || {
+                let error = || {
                     let advice = "use the `view` of a response or an event";
-                    Problem::invalid(format!("at_least {value:?} is not a view number; {advice}"))
+                    ApiError::invalid(format!("at_least {value:?} is not a view number; {advice}"))
                 };
-                self.at_least = value.parse().map_err(|_| problem())?;
+                self.at_least = value.parse().map_err(|_| error())?;
             }
             "consistent" => self.consistent = switch(key, value)?,
             "timeout" => self.timeout = timeout(value)?,
@@ -74,16 +74,16 @@ impl Handler {
                 "the coordinator did not confirm the latest view{after}; retry, or omit \
                  `consistent` to read this agent's own view"
             );
-            Problem::new(Kind::Unanswered, detail)
+            ApiError::new(Kind::Unanswered, detail)
         };
         let fresh = async {
             if consistent {
                 let answer = self.command(Command::ConfirmView).await;
                 // The usual warning that the request may still take effect does not apply to a
                 // read.
-                answer.map_err(|problem| match problem.is(Kind::Unanswered) {
+                answer.map_err(|error| match error.is(Kind::Unanswered) {
                     true => unconfirmed(""),
-                    false => problem,
+                    false => error,
                 })?;
             }
             self.until(|node| (view(node) >= at_least).then_some(()))
@@ -99,7 +99,7 @@ impl Handler {
                 "view {at_least} did not arrive within {waited}; this member knows view {known}. \
                  Retry, query another member, or raise `timeout`"
             );
-            Problem::new(Kind::ViewNotReached, detail)
+            ApiError::new(Kind::ViewNotReached, detail)
         };
         self.wait(timeout, fresh, late).await
     }
@@ -126,7 +126,7 @@ impl Handler {
                 "incarnation {wanted} of {name:?} did not arrive within {waited}; this member \
                  {known}. Retry, or raise `timeout`"
             );
-            Problem::new(Kind::IncarnationNotReached, detail)
+            ApiError::new(Kind::IncarnationNotReached, detail)
         };
         self.wait(timeout, self.until(is_reached), late).await
     }
@@ -135,7 +135,7 @@ impl Handler {
     pub(super) async fn ask(&self, command: Command, timeout: Duration) -> Result<Outcome> {
         let late = || {
             let error = muster_swim::AskError::Unanswered;
-            Problem::new(Kind::Unanswered, error.to_string())
+            ApiError::new(Kind::Unanswered, error.to_string())
         };
         self.wait(timeout, self.command(command), late).await
     }
@@ -144,7 +144,7 @@ impl Handler {
     pub(super) async fn until<T>(&self, mut check: impl FnMut(&Node) -> Option<T>) -> Result<T> {
         let stopping = || {
             let error = crate::agent::CommandError::Stopping;
-            Problem::new(Kind::Stopping, error.to_string())
+            ApiError::new(Kind::Stopping, error.to_string())
         };
         self.handle
             .until(|node| match self.stopping.get() {
@@ -159,7 +159,7 @@ impl Handler {
         &self,
         timeout: Duration,
         work: impl Future<Output = Result<T>>,
-        late: impl FnOnce() -> Problem,
+        late: impl FnOnce() -> ApiError,
     ) -> Result<T> {
         let late = async {
             Timer::after(timeout).await;
@@ -182,8 +182,8 @@ pub(super) fn is_blocking(endpoint: Endpoint, query: &str) -> bool {
 
 /// Parses `true` or `false`.
 pub(super) fn switch(key: &str, value: &str) -> Result<bool> {
-    let problem = |_| Problem::invalid(format!("`{key}` must be true or false, not {value:?}"));
-    value.parse().map_err(problem)
+    let error = |_| ApiError::invalid(format!("`{key}` must be true or false, not {value:?}"));
+    value.parse().map_err(error)
 }
 
 /// Parses a timeout such as `500ms` or `10s`.
@@ -196,7 +196,7 @@ pub(super) fn duration(key: &str, value: &str) -> Result<Duration> {
     let duration = humantime::parse_duration(value).ok();
     let duration = duration.filter(|duration| *duration <= LONGEST);
     duration.ok_or_else(|| {
-        Problem::invalid(format!(
+        ApiError::invalid(format!(
             "`{key}` must be a duration from 0s to 5m, such as 500ms or 10s, not {value:?}"
         ))
     })

@@ -17,7 +17,7 @@ use hyper::{Method, Version};
 use muster_peer::fork::ProcessLocal;
 use smol::Async;
 
-use crate::api::problem::{Kind, Problem};
+use crate::api::error::{ApiError, Kind};
 
 /// The API's TCP listener.
 #[derive(Debug)]
@@ -73,7 +73,7 @@ pub fn bind_http(addr: SocketAddr, hosts: &[String]) -> Result<HttpListener, Htt
 }
 
 /// Rejects a request that a page of another site may have sent.
-pub(crate) fn check(head: &Parts, hosts: &[String]) -> Result<(), Problem> {
+pub(crate) fn check(head: &Parts, hosts: &[String]) -> Result<(), ApiError> {
     let requested = host_header(head)?;
     for host in head.uri.authority().into_iter().chain(&requested) {
         check_host(host.host(), hosts)?;
@@ -105,7 +105,7 @@ fn is_link_to_page(head: &Parts) -> bool {
 
 /// The request's single `Host`. HTTP/1.0 does not require one, and health checks often omit it.
 /// Browsers always send it, so such a request cannot be a case of DNS rebinding.
-fn host_header(head: &Parts) -> Result<Option<Authority>, Problem> {
+fn host_header(head: &Parts) -> Result<Option<Authority>, ApiError> {
     if head.version == Version::HTTP_10 && !head.headers.contains_key(HOST) {
         return Ok(None);
     }
@@ -116,14 +116,14 @@ fn host_header(head: &Parts) -> Result<Option<Authority>, Problem> {
     };
     let host = host.filter(|host: &Authority| !host.as_str().contains('@'));
     host.map(Some).ok_or_else(|| {
-        Problem::invalid(
+        ApiError::invalid(
             "the request needs exactly one valid Host header, such as `Host: 127.0.0.1`",
         )
     })
 }
 
 /// IP addresses are always allowed, because DNS rebinding needs a host name.
-fn check_host(host: &str, hosts: &[String]) -> Result<(), Problem> {
+fn check_host(host: &str, hosts: &[String]) -> Result<(), ApiError> {
     let bare = host
         .strip_prefix('[')
         .and_then(|rest| rest.strip_suffix(']'))
@@ -137,11 +137,11 @@ fn check_host(host: &str, hosts: &[String]) -> Result<(), Problem> {
         "the host name {host:?} is not allowed; use the agent's IP address, or start it with \
          `--http-hosts {name}`"
     );
-    Err(Problem::new(Kind::WrongHost, detail))
+    Err(ApiError::new(Kind::WrongHost, detail))
 }
 
 /// Allows only same-origin requests.
-fn check_origin(headers: &HeaderMap, requested: Option<&Authority>) -> Result<(), Problem> {
+fn check_origin(headers: &HeaderMap, requested: Option<&Authority>) -> Result<(), ApiError> {
     let own = |origin: &HeaderValue| {
         let text = origin.to_str().unwrap_or_default();
         let (_, site) = text.split_once("://").unwrap_or_default();
@@ -154,7 +154,7 @@ fn check_origin(headers: &HeaderMap, requested: Option<&Authority>) -> Result<()
 }
 
 /// Checks the browser's `Sec-Fetch-Site` header. `none` means that the user typed the address.
-fn check_site(headers: &HeaderMap) -> Result<(), Problem> {
+fn check_site(headers: &HeaderMap) -> Result<(), ApiError> {
     let mut sites = headers.get_all("sec-fetch-site").iter();
     match sites.find(|site| *site != "same-origin" && *site != "none") {
         None => Ok(()),
@@ -162,12 +162,12 @@ fn check_site(headers: &HeaderMap) -> Result<(), Problem> {
     }
 }
 
-fn cross_site(field: &str, value: &HeaderValue) -> Problem {
+fn cross_site(field: &str, value: &HeaderValue) -> ApiError {
     let detail = format!(
         "cross-site requests are not allowed ({field}: {value:?}); open the address directly, or \
          use a client other than a browser"
     );
-    Problem::new(Kind::CrossSite, detail)
+    ApiError::new(Kind::CrossSite, detail)
 }
 
 #[cfg(test)]

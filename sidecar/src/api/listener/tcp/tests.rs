@@ -10,12 +10,12 @@ fn head(target: &str, fields: &[(&str, &str)]) -> Parts {
     request.body(()).expect("a request").into_parts().0
 }
 
-/// The kind of problem with which the request is rejected, if any.
+/// The kind of error with which the request is rejected, if any.
 fn refusal(target: &str, fields: &[(&str, &str)]) -> Option<Kind> {
     let hosts = ["muster.example".to_owned()];
     let kinds = [Kind::WrongHost, Kind::CrossSite, Kind::InvalidRequest];
-    let problem = check(&head(target, fields), &hosts).err()?;
-    kinds.into_iter().find(|kind| problem.is(*kind))
+    let error = check(&head(target, fields), &hosts).err()?;
+    kinds.into_iter().find(|kind| error.is(*kind))
 }
 
 #[test]

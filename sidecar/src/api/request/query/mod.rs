@@ -2,7 +2,7 @@
 
 use muster_swim::Name;
 
-use crate::api::problem::Problem;
+use crate::api::error::ApiError;
 
 /// The client sent a `%` without two hexadecimal digits, or bytes that are not valid UTF-8.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -42,13 +42,13 @@ pub(crate) fn parameters(query: &str) -> Result<Vec<(String, String)>, DecodeErr
         .collect()
 }
 
-pub(crate) fn name(what: &str, text: &str) -> Result<Name, Problem> {
-    let refused = |error| Problem::invalid(format!("invalid {what} {text:?}: {error}"));
+pub(crate) fn name(what: &str, text: &str) -> Result<Name, ApiError> {
+    let refused = |error| ApiError::invalid(format!("invalid {what} {text:?}: {error}"));
     Name::new(text).map_err(refused)
 }
 
-pub(crate) fn number(what: &str, text: &str) -> Result<u64, Problem> {
-    let refused = |_| Problem::invalid(format!("{what} must be a whole number, not {text:?}"));
+pub(crate) fn number(what: &str, text: &str) -> Result<u64, ApiError> {
+    let refused = |_| ApiError::invalid(format!("{what} must be a whole number, not {text:?}"));
     text.parse().map_err(refused)
 }
 

@@ -1,4 +1,5 @@
-//! Error responses, as problem documents (RFC 9457) that give the cause and the next step.
+//! The errors of the API. A client receives them as problem documents (RFC 9457) that give the
+//! cause and the next step.
 
 use http_body_util::Full;
 use hyper::body::Bytes;
@@ -18,7 +19,7 @@ pub(super) const MEDIA_TYPE: &str = "application/problem+json";
 
 /// Why a request failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Problem {
+pub(super) struct ApiError {
     kind: Kind,
     detail: String,
     paused: Option<bool>,
@@ -26,7 +27,7 @@ pub(super) struct Problem {
     allowed: Option<HeaderValue>,
 }
 
-/// The types of problem. Their IDs are part of the API.
+/// The kinds of error. Their IDs are part of the API.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
     /// The path, a parameter or the body is invalid.
@@ -165,9 +166,9 @@ pub(super) enum Kind {
     DowngradeUnconfirmed,
 }
 
-impl Problem {
-    pub(super) fn new(kind: Kind, detail: impl Into<String>) -> Problem {
-        Problem {
+impl ApiError {
+    pub(super) fn new(kind: Kind, detail: impl Into<String>) -> ApiError {
+        ApiError {
             kind,
             detail: detail.into(),
             paused: None,
@@ -176,21 +177,21 @@ impl Problem {
     }
 
     /// `allowed` lists the methods of the path.
-    pub(super) fn wrong_method(allowed: &str, detail: impl Into<String>) -> Problem {
-        Problem {
+    pub(super) fn wrong_method(allowed: &str, detail: impl Into<String>) -> ApiError {
+        ApiError {
             allowed: HeaderValue::from_str(allowed).ok(),
-            ..Problem::new(Kind::MethodNotAllowed, detail)
+            ..ApiError::new(Kind::MethodNotAllowed, detail)
         }
     }
 
     /// Records whether the last coordinator may resume in the same epoch.
-    pub(super) fn paused(mut self, paused: Option<bool>) -> Problem {
+    pub(super) fn paused(mut self, paused: Option<bool>) -> ApiError {
         self.paused = paused;
         self
     }
 
-    pub(super) fn invalid(detail: impl Into<String>) -> Problem {
-        Problem::new(Kind::InvalidRequest, detail)
+    pub(super) fn invalid(detail: impl Into<String>) -> ApiError {
+        ApiError::new(Kind::InvalidRequest, detail)
     }
 
     pub(super) fn is(&self, kind: Kind) -> bool {
@@ -206,7 +207,7 @@ impl Problem {
     }
 
     /// Identifies the client, and explains how to grant it access.
-    pub(super) fn not_allowed(peer: &Peer, class: Class) -> Problem {
+    pub(super) fn not_allowed(peer: &Peer, class: Class) -> ApiError {
         let own = rustix::process::geteuid().as_raw();
         let (what, setting) = match class {
             Class::Read => ("read access requires", "read"),
@@ -214,7 +215,7 @@ impl Problem {
             Class::Admin => ("administering the agent or the cluster requires", "allow"),
         };
         let (uid, gid) = (peer.uid, peer.gid);
-        Problem::new(
+        ApiError::new(
             Kind::NotAllowed,
             format!(
                 "{what} the agent's user ({own}), root, or an entry in the setting \
@@ -226,13 +227,13 @@ impl Problem {
     }
 
     /// Refuses to change `what`, which another user holds.
-    pub(super) fn not_own(what: &str, peer: &Peer) -> Problem {
+    pub(super) fn not_own(what: &str, peer: &Peer) -> ApiError {
         let detail = format!(
             "{what} belongs to another user or member; the request came from {peer}. Send it as \
              the user that holds it, as root, or with an entry in the setting `allow_users` or \
              `allow_groups`"
         );
-        Problem::new(Kind::NotAllowed, detail)
+        ApiError::new(Kind::NotAllowed, detail)
     }
 
     /// The problem document for a request for `path`.
@@ -338,7 +339,7 @@ impl Kind {
         }
     }
 
-    /// The problem's ID and title.
+    /// The ID and the title.
     fn id_and_title(self) -> (&'static str, &'static str) {
         match self {
             Kind::InvalidRequest => ("invalid-request", "Invalid request"),
@@ -420,59 +421,59 @@ impl Kind {
     }
 }
 
-impl From<CommandError> for Problem {
-    fn from(error: CommandError) -> Problem {
+impl From<CommandError> for ApiError {
+    fn from(error: CommandError) -> ApiError {
         let text = error.to_string();
         match error {
-            CommandError::Tag(TagError::Key | TagError::Value(_)) => Problem::invalid(text),
+            CommandError::Tag(TagError::Key | TagError::Value(_)) => ApiError::invalid(text),
             CommandError::Tag(TagError::TooLarge(_) | TagError::TooMany) => {
                 let detail = format!("{text}: remove a tag first with DELETE /v1/tags/KEY");
-                Problem::new(Kind::TagsFull, detail)
+                ApiError::new(Kind::TagsFull, detail)
             }
             CommandError::App(error) => from_app_error(&error),
             CommandError::Seed(error) => from_seed_error(&error),
             CommandError::NoSuchTag(_) => {
                 let detail = format!("{text}; GET /v1/members/NAME shows a member's tags");
-                Problem::new(Kind::NoSuchTag, detail)
+                ApiError::new(Kind::NoSuchTag, detail)
             }
-            CommandError::Ask(error) => Problem::new(kind_of_ask(&error), text),
-            CommandError::Call(error) => Problem::new(kind_of_call(&error), text),
-            CommandError::Ledger(error) => Problem::new(kind_of_ledger(&error), text),
-            CommandError::Lock(error) => Problem::new(kind_of_lock(&error), text),
-            CommandError::Offer(error) => Problem::new(kind_of_offer(error), text),
-            CommandError::Recover(error) => Problem::new(kind_of_recover(&error), text),
+            CommandError::Ask(error) => ApiError::new(kind_of_ask(&error), text),
+            CommandError::Call(error) => ApiError::new(kind_of_call(&error), text),
+            CommandError::Ledger(error) => ApiError::new(kind_of_ledger(&error), text),
+            CommandError::Lock(error) => ApiError::new(kind_of_lock(&error), text),
+            CommandError::Offer(error) => ApiError::new(kind_of_offer(error), text),
+            CommandError::Recover(error) => ApiError::new(kind_of_recover(&error), text),
             CommandError::Keys(refusal) => keys_refused(&refusal),
-            CommandError::Busy => Problem::new(Kind::TooManyWaiting, text),
-            CommandError::WaitsForApp(_) => Problem::new(Kind::WaitsForApp, text),
-            CommandError::Stopping => Problem::new(Kind::Stopping, text),
-            CommandError::NameLost => Problem::new(Kind::NotReady, text),
+            CommandError::Busy => ApiError::new(Kind::TooManyWaiting, text),
+            CommandError::WaitsForApp(_) => ApiError::new(Kind::WaitsForApp, text),
+            CommandError::Stopping => ApiError::new(Kind::Stopping, text),
+            CommandError::NameLost => ApiError::new(Kind::NotReady, text),
         }
     }
 }
 
-impl From<ReloadError> for Problem {
-    fn from(error: ReloadError) -> Problem {
+impl From<ReloadError> for ApiError {
+    fn from(error: ReloadError) -> ApiError {
         match error {
             ReloadError::Refused(problems) => {
                 let detail = format!("nothing was reloaded: {}", problems.join("; "));
-                Problem::new(Kind::SettingsRefused, detail)
+                ApiError::new(Kind::SettingsRefused, detail)
             }
             ReloadError::Unavailable(error) => error.into(),
         }
     }
 }
 
-impl From<TagFailure> for Problem {
-    fn from(failure: TagFailure) -> Problem {
+impl From<TagFailure> for ApiError {
+    fn from(failure: TagFailure) -> ApiError {
         match failure {
             TagFailure::Command(error) => error.into(),
-            TagFailure::Storage(..) => Problem::new(Kind::NotStored, failure.to_string()),
+            TagFailure::Storage(..) => ApiError::new(Kind::NotStored, failure.to_string()),
         }
     }
 }
 
-impl From<ServiceFailure> for Problem {
-    fn from(failure: ServiceFailure) -> Problem {
+impl From<ServiceFailure> for ApiError {
+    fn from(failure: ServiceFailure) -> ApiError {
         let text = failure.to_string();
         let kind = match failure {
             ServiceFailure::Command(error) => return error.into(),
@@ -487,22 +488,22 @@ impl From<ServiceFailure> for Problem {
             }
             ServiceFailure::EndNotStored(..) => Kind::NotStored,
         };
-        Problem::new(kind, text)
+        ApiError::new(kind, text)
     }
 }
 
-impl From<ShardFailure> for Problem {
-    fn from(failure: ShardFailure) -> Problem {
+impl From<ShardFailure> for ApiError {
+    fn from(failure: ShardFailure) -> ApiError {
         match failure {
             ShardFailure::Command(error) => error.into(),
             ShardFailure::Shard(error) => error.into(),
-            ShardFailure::Random(_) => Problem::new(Kind::NoRandomness, failure.to_string()),
+            ShardFailure::Random(_) => ApiError::new(Kind::NoRandomness, failure.to_string()),
         }
     }
 }
 
-impl From<ShardError> for Problem {
-    fn from(error: ShardError) -> Problem {
+impl From<ShardError> for ApiError {
+    fn from(error: ShardError) -> ApiError {
         let kind = match error {
             ShardError::InvalidCount(_)
             | ShardError::NameTooLong(_)
@@ -520,24 +521,24 @@ impl From<ShardError> for Problem {
             ShardError::StaleToken(_) | ShardError::CannotResume => Kind::StaleToken,
             ShardError::Stopped => Kind::Stopping,
         };
-        Problem::new(kind, error.to_string())
+        ApiError::new(kind, error.to_string())
     }
 }
 
-fn from_app_error(error: &AppError) -> Problem {
+fn from_app_error(error: &AppError) -> ApiError {
     let text = error.to_string();
     match error {
-        AppError::Name | AppError::Note => Problem::invalid(text),
-        AppError::Attached(_) => Problem::new(Kind::AppAttached, text),
+        AppError::Name | AppError::Note => ApiError::invalid(text),
+        AppError::Attached(_) => ApiError::new(Kind::AppAttached, text),
         AppError::NotAttached(_) => {
             let detail = format!("{text} here; GET /v1/apps lists this member's apps");
-            Problem::new(Kind::NoSuchApp, detail)
+            ApiError::new(Kind::NoSuchApp, detail)
         }
         AppError::TooMany | AppError::TooLarge => {
             let detail = format!("{text}; stop or detach another app first");
-            Problem::new(Kind::AppsFull, detail)
+            ApiError::new(Kind::AppsFull, detail)
         }
-        AppError::Leaving => Problem::new(Kind::Stopping, text),
+        AppError::Leaving => ApiError::new(Kind::Stopping, text),
     }
 }
 
@@ -563,8 +564,8 @@ fn kind_of_call(error: &CallError) -> Kind {
     }
 }
 
-impl From<LockLedgerError> for Problem {
-    fn from(error: LockLedgerError) -> Problem {
+impl From<LockLedgerError> for ApiError {
+    fn from(error: LockLedgerError) -> ApiError {
         #[allow(clippy::wildcard_enum_match_arm, reason = "it is not exhaustive")]
         let kind = match &error {
             LockLedgerError::NotHolder => Kind::Closed,
@@ -575,7 +576,7 @@ impl From<LockLedgerError> for Problem {
             // As for `Interrupted`, the outcome is unknown.
             _ => Kind::TooFewCopies,
         };
-        Problem::new(kind, error.to_string())
+        ApiError::new(kind, error.to_string())
     }
 }
 
@@ -632,12 +633,12 @@ fn kind_of_recover(error: &RecoverError) -> Kind {
 
 /// A command returns only `Stopped`, `TooMany` or `Malformed`. The others come from later attempts
 /// to join.
-fn from_seed_error(error: &SeedError) -> Problem {
+fn from_seed_error(error: &SeedError) -> ApiError {
     match error {
-        SeedError::Stopped => Problem::new(Kind::Stopping, error.to_string()),
+        SeedError::Stopped => ApiError::new(Kind::Stopping, error.to_string()),
         SeedError::TooMany => {
             let detail = format!("{error}; GET /v1/status lists the current seeds");
-            Problem::new(Kind::SeedsFull, detail)
+            ApiError::new(Kind::SeedsFull, detail)
         }
         SeedError::Malformed(_)
         | SeedError::Unresolved
@@ -649,12 +650,12 @@ fn from_seed_error(error: &SeedError) -> Problem {
         | SeedError::NoWay
         | SeedError::OtherCluster
         | SeedError::OtherKey
-        | SeedError::Full => Problem::invalid(error.to_string()),
+        | SeedError::Full => ApiError::invalid(error.to_string()),
     }
 }
 
 /// Explains why the keys were not changed, and what to do.
-fn keys_refused(refusal: &KeyRefusal) -> Problem {
+fn keys_refused(refusal: &KeyRefusal) -> ApiError {
     use muster_swim::KeyError;
     let text = refusal.to_string();
     let (kind, advice) = match refusal {
@@ -681,5 +682,5 @@ fn keys_refused(refusal: &KeyRefusal) -> Problem {
             KeyError::IsPrimary(_) | KeyError::Last(_) => (Kind::KeyNeeded, ""),
         },
     };
-    Problem::new(kind, format!("{text}{advice}"))
+    ApiError::new(kind, format!("{text}{advice}"))
 }
