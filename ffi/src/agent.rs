@@ -1,15 +1,13 @@
 //! The embedded agent, which runs on its own threads in the calling process.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::path::Path;
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use muster_sidecar::agent::AgentError;
-use muster_sidecar::daemon::{DaemonError, Orders, run_embedded};
-use muster_sidecar::settings::Settings;
+use muster_sidecar::MemberError;
+use muster_sidecar::internal::{AgentSettings, Orders};
 use nix::sys::signal::SigSet;
 
 use crate::deadline::Deadline;
@@ -50,10 +48,8 @@ struct Completion {
 impl Agent {
     /// Starts an agent with settings in TOML. Returns when its local socket accepts connections.
     pub(crate) fn start(settings: &str, timeout_ms: i64) -> Result<Agent, Failure> {
-        let settings = Settings::of_text(Path::new(SETTINGS), settings);
-        let settings = settings.map_err(|error| {
-            Failure::new(Status::Settings, flags_to_toml_keys(&error.to_string()))
-        })?;
+        let settings = AgentSettings::from_toml(SETTINGS, settings);
+        let settings = settings.map_err(|error| member_failure(&error))?;
         let origin = Origin::of_agents()?;
         let (orders, completion) = (Orders::default(), Arc::new(Completion::default()));
         let (serving, socket) = channel();
@@ -169,17 +165,21 @@ impl Completion {
 /// Runs the agent on this thread. Signals belong to the host program, so all of them are blocked
 /// here and in the threads that inherit this mask. That includes `SIGPIPE` from a closed
 /// connection.
-fn run_agent(settings: Settings, orders: &Orders, serving: Sender<Text>) -> Result<(), Failure> {
+fn run_agent(
+    settings: AgentSettings,
+    orders: &Orders,
+    serving: Sender<Text>,
+) -> Result<(), Failure> {
     let blocked = SigSet::all().thread_block();
     blocked.map_err(|error| Failure::system("block signals", error))?;
     let told = move |path: std::path::PathBuf| {
         // If the receiver is gone, `start` has timed out and is about to terminate the agent.
         let _ = serving.send(Text::new(path.to_string_lossy().as_bytes()));
     };
-    let run = AssertUnwindSafe(|| run_embedded(settings, orders, told));
+    let run = AssertUnwindSafe(|| settings.run_embedded(orders, told));
     match catch_unwind(run) {
         Ok(Ok(())) => Ok(()),
-        Ok(Err(error)) => Err(daemon_failure(&error)),
+        Ok(Err(error)) => Err(member_failure(&error)),
         Err(_) => Err(Failure::new(
             Status::Panic,
             "the agent stopped because of an internal error: please report it",
@@ -187,11 +187,11 @@ fn run_agent(settings: Settings, orders: &Orders, serving: Sender<Text>) -> Resu
     }
 }
 
-fn daemon_failure(error: &DaemonError) -> Failure {
-    let status = match (error, error.exit_code()) {
-        (DaemonError::Agent(AgentError::NameTaken { .. }), _) => Status::NameTaken,
-        (_, 2) => Status::Settings,
-        _ => Status::AgentFailed,
+fn member_failure(error: &MemberError) -> Failure {
+    let status = match error {
+        MemberError::Settings(_) => Status::Settings,
+        MemberError::NameTaken(_) => Status::NameTaken,
+        MemberError::Directory(_) | MemberError::Agent(_) | _ => Status::AgentFailed,
     };
     Failure::new(status, flags_to_toml_keys(&error.to_string()))
 }

@@ -12,7 +12,7 @@ use std::os::fd::AsFd;
 use ipnet::IpNet;
 use nix::sys::socket::{getsockopt, sockopt};
 
-pub use self::accounts::UnknownName;
+pub(crate) use self::accounts::UnknownName;
 pub(crate) use self::accounts::{AccountKind, KnownIds, user_name};
 pub(crate) use self::current::CurrentRules;
 pub(crate) use self::rights::{CONSUL_HTTP, Grant, Requester, RightKind, Rights};
@@ -25,19 +25,19 @@ use crate::proc_status::StatusFile;
 /// to the `read_*` lists, or to everyone if both `read_*` lists are empty. The settings `app_users`
 /// and `app_groups` add a class between the two.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Access {
+pub(crate) struct Access {
     /// The permission bits of the socket file, such as `0o660`.
-    pub mode: u32,
+    pub(crate) mode: u32,
     /// The group of the socket file, by name or id. `None` keeps the default group of new files.
-    pub group: Option<String>,
+    pub(crate) group: Option<String>,
     /// The users with read access, by name or id.
-    pub read_users: Vec<String>,
+    pub(crate) read_users: Vec<String>,
     /// The groups with read access, by name or id.
-    pub read_groups: Vec<String>,
+    pub(crate) read_groups: Vec<String>,
     /// The users with write access, in addition to root and the agent's user, by name or id.
-    pub allow_users: Vec<String>,
+    pub(crate) allow_users: Vec<String>,
     /// The groups with write access, by name or id.
-    pub allow_groups: Vec<String>,
+    pub(crate) allow_groups: Vec<String>,
 }
 
 impl Default for Access {

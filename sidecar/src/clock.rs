@@ -15,7 +15,7 @@ const WALL_TOLERANCE: Duration = Duration::from_millis(100);
 /// A coordinator that was suspended must notice that its lease has expired. [`Instant`] does not
 /// advance during suspend.
 #[derive(Clone, Debug)]
-pub struct Clock {
+pub(crate) struct Clock {
     /// The value of `CLOCK_BOOTTIME` at the start.
     origin: Duration,
     origin_wall: Cell<SystemTime>,
@@ -23,7 +23,7 @@ pub struct Clock {
 
 impl Clock {
     /// A clock whose [`Time::ZERO`] is now.
-    pub fn start() -> Clock {
+    pub(crate) fn start() -> Clock {
         Clock {
             origin: since_boot(),
             origin_wall: Cell::new(SystemTime::now()),
@@ -31,13 +31,13 @@ impl Clock {
     }
 
     /// The time since the start.
-    pub fn now(&self) -> Time {
+    pub(crate) fn now(&self) -> Time {
         let nanos = u64::try_from(self.elapsed().as_nanos()).unwrap_or(u64::MAX);
         Time::from_nanos(nanos)
     }
 
     /// Converts `time` to wall time, following any step of the wall clock since the start.
-    pub fn wall(&self, time: Time) -> SystemTime {
+    pub(crate) fn wall(&self, time: Time) -> SystemTime {
         let origin = SystemTime::now() - self.elapsed();
         if distance(origin, self.origin_wall.get()) > WALL_TOLERANCE {
             self.origin_wall.set(origin);

@@ -12,8 +12,7 @@
 //! ```
 //!
 //! [`Member::builder`] runs a member in your program. With `default-features = false`, the
-//! command line and the simulator are not compiled. The modules are the parts of the `muster`
-//! binary.
+//! command line and the simulator are not compiled.
 //!
 //! | task | where to look |
 //! |---|---|
@@ -32,31 +31,34 @@
     )
 )]
 
-pub mod access;
-pub mod agent;
-pub mod api;
+mod access;
+mod agent;
+mod api;
 mod catalog;
 #[cfg(feature = "cli")]
-pub mod cli;
-pub mod clock;
-mod compat;
+mod cli;
+mod clock;
 mod connection;
-pub mod daemon;
+mod daemon;
 mod descendants;
 mod dns;
 #[cfg(feature = "fuzz")]
+#[doc(hidden)]
 pub mod fuzz;
 mod history;
+#[doc(hidden)]
+pub mod internal;
 mod listener_thread;
-pub mod log;
+mod log;
 mod probe;
 mod problems;
 mod proc_status;
 mod service;
 mod service_manager;
-pub mod settings;
-pub mod shapes;
+mod settings;
+mod shapes;
 
 pub use daemon::{Member, MemberBuilder, MemberError};
 /// The client of an embedded [`Member`].
 pub use muster_client;
+pub use settings::Preset;

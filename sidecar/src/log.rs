@@ -38,14 +38,14 @@ const WRITE_BYTES: usize = 4096;
 
 /// A handle on the process's logger.
 #[derive(Clone)]
-pub struct Log {
+pub(crate) struct Log {
     level: Arc<AtomicU8>,
     writer: SyncSender<Command>,
 }
 
 /// An error in starting the logger.
 #[derive(Debug, thiserror::Error)]
-pub enum LogError {
+pub(crate) enum LogError {
     /// The writer thread could not be started.
     #[error("cannot start the thread that writes the log: {0}")]
     Thread(#[from] io::Error),
@@ -62,7 +62,7 @@ enum Command {
 
 impl Log {
     /// Installs the process's logger. Lines below `level` are discarded.
-    pub fn start(level: LevelFilter, format: LogFormat) -> Result<Log, LogError> {
+    pub(crate) fn start(level: LevelFilter, format: LogFormat) -> Result<Log, LogError> {
         let (writer, commands) = sync_channel(QUEUE_LINES);
         let dropped = Arc::new(AtomicU64::new(0));
         let lost = Arc::clone(&dropped);
@@ -87,12 +87,12 @@ impl Log {
     }
 
     /// Changes the log level.
-    pub fn set_level(&self, level: LevelFilter) {
+    pub(crate) fn set_level(&self, level: LevelFilter) {
         self.level.store(rank(level), Ordering::Relaxed);
     }
 
     /// Waits up to one second for the queued lines to be written.
-    pub fn flush(&self) {
+    pub(crate) fn flush(&self) {
         let (done, flushed) = sync_channel(1);
         if self.writer.try_send(Command::Flush(done)).is_ok() {
             // A timeout cannot be reported anywhere.

@@ -7,5 +7,5 @@ fn main() -> ExitCode {
     if cfg!(target_feature = "crt-static") {
         muster_peer::disable_nss_modules();
     }
-    muster_sidecar::cli::main()
+    muster_sidecar::internal::main()
 }

@@ -18,17 +18,17 @@ use std::time::{Duration, SystemTime};
 use muster_swim::{ContactInfo, LinkInfo, LinkState, MemberInfo, Node, RingPlace, SeedInfo};
 
 pub(crate) use agreed::case;
-pub use agreed::{coordinator, evidence, lineage_word};
+pub(crate) use agreed::{coordinator, evidence, lineage_word};
 pub(crate) use apps::status_and_signal;
-pub use apps::{app, apps_of, ending, health, signal_name};
+pub(crate) use apps::{app, apps_of, ending, health, signal_name};
 pub(crate) use conflict::{CONFLICT_ADVICE, describe_conflict};
-pub use events::event;
+pub(crate) use events::event;
 pub(crate) use events::{EventReport, app_down_details, event_about, with_cause};
-pub use keys::keys;
+pub(crate) use keys::keys;
 pub(crate) use lock_entries::{lock_action, lock_run, run_decision};
 pub(crate) use locks::{DRAINED, INELIGIBLE, annotate_lock_line, lock_reports, lock_waiters};
-pub use locks::{lock, lock_event, lock_line};
-pub use muster_client::shapes::{
+pub(crate) use locks::{lock, lock_event, lock_line};
+pub(crate) use muster_client::shapes::{
     App, Apps, Attach, AttachedLine, CallSummary, Called, Case, Contact, Coordinator, Cursor,
     CursorError, Details, ENDINGS, EVENT_TYPES, Ended, Event, Evidence, Grounds, HEALTHS, Health,
     Hearing, Join, KEY_STATES, Key, KeyMember, Keys, LeftLedger, LeftLedgers, Link, Lock,
@@ -37,7 +37,7 @@ pub use muster_client::shapes::{
     Testimony, Word, WrittenLedger,
 };
 pub(crate) use muster_client::shapes::{Loss, MemberReport};
-pub use muster_swim::{Dropped, Stats};
+pub(crate) use muster_swim::{Dropped, Stats};
 pub(crate) use rtt::rtt;
 pub(crate) use services::{endpoint, endpoint_health};
 pub(crate) use shards::{
@@ -47,13 +47,13 @@ pub(crate) use shards::{
 use crate::clock::Clock;
 
 /// The response of `GET /v1/status`, with the core's type for the counters.
-pub type Status = muster_client::shapes::Status<Stats>;
+pub(crate) type Status = muster_client::shapes::Status<Stats>;
 
 /// A [`Status`] with the fields that were added after release 0.2.
-pub type StatusReport = muster_client::shapes::StatusReport<Stats>;
+pub(crate) type StatusReport = muster_client::shapes::StatusReport<Stats>;
 
 /// Converts an entry of the member table.
-pub fn member(info: &MemberInfo, clock: &Clock) -> Member {
+pub(crate) fn member(info: &MemberInfo, clock: &Clock) -> Member {
     Member {
         name: info.name.to_string(),
         addr: info.addr,
@@ -91,7 +91,7 @@ pub(crate) fn loss(info: &MemberInfo, node: &Node) -> Option<Loss> {
 }
 
 /// Converts a seed and its state.
-pub fn seed(info: &SeedInfo) -> Seed {
+pub(crate) fn seed(info: &SeedInfo) -> Seed {
     Seed {
         seed: info.seed.clone(),
         joined: info.joined,
@@ -100,7 +100,7 @@ pub fn seed(info: &SeedInfo) -> Seed {
 }
 
 /// Describes the node's positions on the rings, its links and its UDP traffic with its buddies.
-pub fn rings(node: &Node, clock: &Clock) -> Rings {
+pub(crate) fn rings(node: &Node, clock: &Clock) -> Rings {
     let (links, contacts) = (node.links(), node.contacts());
     let contact = |info: &ContactInfo| {
         let member = node.member(info.name.as_str());
@@ -177,7 +177,7 @@ fn link(info: &LinkInfo, clock: &Clock) -> Link {
 }
 
 /// Formats a time as RFC 3339 in UTC with milliseconds, clamped to the years 1970 to 9999.
-pub fn rfc3339(time: SystemTime) -> String {
+pub(crate) fn rfc3339(time: SystemTime) -> String {
     let last = SystemTime::UNIX_EPOCH + Duration::from_millis(253_402_300_799_999);
     humantime::format_rfc3339_millis(time.clamp(SystemTime::UNIX_EPOCH, last)).to_string()
 }

@@ -9,9 +9,7 @@ use std::process::Stdio;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use clap::{Args as _, FromArgMatches as _};
-use muster_sidecar::daemon;
-use muster_sidecar::settings::{Flags, Settings};
+use muster_sidecar::internal::AgentSettings;
 use muster_tests::{Agent, TestDir, wait_for, wait_for_metrics};
 use stats_alloc::{INSTRUMENTED_SYSTEM, Region, StatsAlloc};
 
@@ -54,12 +52,9 @@ fn wait_for_poll() {
     });
 }
 
-fn run_agent(arguments: Vec<String>) {
-    let command = Flags::augment_args(clap::Command::new("agent").no_binary_name(true));
-    let matches = command.try_get_matches_from(arguments);
-    let flags = Flags::from_arg_matches(&matches.expect("valid flags"));
-    let settings = Settings::load_with(flags.expect("valid flags"), |_| None);
-    thread::spawn(|| daemon::run(settings.expect("valid settings")));
+fn run_agent(settings: &str) {
+    let settings = AgentSettings::from_toml("own.toml", settings).expect("valid settings");
+    thread::spawn(|| settings.run());
 }
 
 /// Addresses for agents that start later. The ports are below the ephemeral range, which starts at
@@ -78,16 +73,14 @@ fn a_quiet_member_allocates_nothing() {
     let folder = TestDir::new();
     let [addr, own_addr] = free_addrs();
     let socket = folder.path().join("own");
-    let path = socket.display().to_string();
     let keys = folder.path().join("keys");
     muster_tests::keys::write(&keys);
-    // Non-voting, because a voter allocates for its periodic consensus messages.
-    let own = ["--preset", "local", "--name", "own", "--non-voting"];
-    let own = own.into_iter().chain(PATIENT).map(str::to_owned);
-    let own = own.chain(["--key-file".to_owned(), keys.display().to_string()]);
-    // It has no seeds, because the periodic lookup of a seed allocates.
-    let addresses = ["--bind", &own_addr, "--socket", &path].map(str::to_owned);
-    run_agent(own.chain(addresses).collect());
+    // Non-voting, because a voter allocates for its periodic consensus messages. It has no seeds,
+    // because the periodic lookup of a seed allocates.
+    run_agent(&format!(
+        "preset = 'local'\nname = 'own'\nnon_voting = true\nprobe_timeout_min = '5s'\n\
+         probe_timeout_max = '5s'\nkey_file = {keys:?}\nbind = '{own_addr}'\nsocket = {socket:?}"
+    ));
     let others = [
         "--bind",
         "127.0.0.1:0",

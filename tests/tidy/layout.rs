@@ -145,6 +145,7 @@ const SIDECAR: Layers = &[
     &["api", "dns"],
     &["daemon"],
     &["cli"],
+    &["internal"],
 ];
 
 const CLIENT: Layers = &[

@@ -16,7 +16,7 @@ pub(crate) enum AccountKind {
 
 /// A user or group name that is not numeric, and that the host cannot resolve.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub struct UnknownName {
+pub(crate) struct UnknownName {
     kind: AccountKind,
     name: String,
     /// Set if the lookup has failed, so that the name may exist.

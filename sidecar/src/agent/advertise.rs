@@ -17,7 +17,7 @@ const MAX_RETRY_DELAY: Duration = Duration::from_secs(30);
 
 /// Why the agent has no address to advertise.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum AdvertiseError {
+pub(crate) enum AdvertiseError {
     /// The bind address is a wildcard, the host has no usable address, and there are no seeds.
     #[error(
         "cannot determine the address to advertise when bound to {0}: set it with --advertise, or \

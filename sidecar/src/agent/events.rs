@@ -31,7 +31,7 @@ const SCAN: usize = 4096;
 /// A stream holds only a cursor, so a slow reader costs nothing. A reader that falls behind the
 /// buffer is notified of the gap.
 #[derive(Debug)]
-pub struct EventLog {
+pub(crate) struct EventLog {
     origin: u64,
     capacity: usize,
     max_bytes: usize,
@@ -70,7 +70,7 @@ pub(crate) enum Gap {
 impl EventLog {
     /// Creates an empty log that keeps the last `capacity` events (at least one, and at most 8
     /// MiB). `origin` is the agent's instance number at startup.
-    pub fn new(origin: u64, capacity: usize) -> EventLog {
+    pub(crate) fn new(origin: u64, capacity: usize) -> EventLog {
         EventLog {
             origin,
             capacity: capacity.max(1),
@@ -90,7 +90,7 @@ impl EventLog {
     }
 
     /// Assigns the event a cursor, stores it and wakes the streams. Returns it with its cursor.
-    pub fn publish(&mut self, mut event: Event) -> &Event {
+    pub(crate) fn publish(&mut self, mut event: Event) -> &Event {
         event.cursor = self.advance();
         self.store(&event.kind, frame(&event.cursor, &event.kind, &event));
         self.last.insert(event)
@@ -174,7 +174,7 @@ impl EventLog {
     }
 
     /// The cursor of the last event published.
-    pub fn cursor(&self) -> Cursor {
+    pub(crate) fn cursor(&self) -> Cursor {
         Cursor {
             origin: self.origin,
             seq: self.last_seq,

@@ -45,7 +45,7 @@ const SIGNING_FORMAT: u64 = 4;
 
 /// A handle to the running node. It is cheap to clone, and cannot be sent to another thread.
 #[derive(Clone)]
-pub struct Handle(Rc<Shared>);
+pub(crate) struct Handle(Rc<Shared>);
 
 /// The local clients of one feature of the node.
 pub(super) trait Feature: Any {
@@ -121,7 +121,7 @@ type WatchedState = (View, Epoch, Option<Name>, Quorum, Lifecycle, bool, u64);
 
 impl Handle {
     /// Wraps a node. The owner of the returned receiver must execute the commands.
-    pub fn new(
+    pub(crate) fn new(
         node: Node,
         log: Rc<RefCell<EventLog>>,
         clock: Clock,
@@ -157,13 +157,13 @@ impl Handle {
     }
 
     /// Borrows the node for reading. `f` must not change the node through this handle.
-    pub fn read<T>(&self, f: impl FnOnce(&Node) -> T) -> T {
+    pub(crate) fn read<T>(&self, f: impl FnOnce(&Node) -> T) -> T {
         f(&self.0.node.borrow())
     }
 
     /// Sends a command to the loop and waits for its result. `Leave` returns once the member has
     /// left.
-    pub async fn command(&self, command: Command) -> Result<Outcome, CommandError> {
+    pub(crate) async fn command(&self, command: Command) -> Result<Outcome, CommandError> {
         let (answer, answered) = bounded(1);
         let request = Request { command, answer };
         self.0
@@ -200,7 +200,7 @@ impl Handle {
     }
 
     /// The app that this member waits for before it joins, if it does.
-    pub fn waits_for(&self) -> Option<String> {
+    pub(crate) fn waits_for(&self) -> Option<String> {
         self.0.waits_for.borrow().clone()
     }
 
@@ -255,7 +255,7 @@ impl Handle {
     }
 
     /// Whether the loop is so far behind its deadline that the protocol is making no progress.
-    pub fn is_stuck(&self) -> bool {
+    pub(crate) fn is_stuck(&self) -> bool {
         let deadline = self.read(|node| node.poll_timeout()).map(|next| next.at);
         // The protocol does not run while the member waits for its app.
         is_far_behind(deadline, self.0.clock.now()) && self.waits_for().is_none()
@@ -391,7 +391,7 @@ impl Handle {
 
     /// Waits until `check` returns a value. Calls it immediately, and again after each change to
     /// the agreed state or a member, and after `Handle::wake`.
-    pub async fn until<T>(&self, mut check: impl FnMut(&Node) -> Option<T>) -> T {
+    pub(crate) async fn until<T>(&self, mut check: impl FnMut(&Node) -> Option<T>) -> T {
         let waiter = Waiter::new(self);
         poll_fn(|context| match self.read(&mut check) {
             Some(found) => Poll::Ready(found),
@@ -442,7 +442,7 @@ impl Handle {
     }
 
     /// The event log, to which the loop publishes.
-    pub fn log(&self) -> &Rc<RefCell<EventLog>> {
+    pub(crate) fn log(&self) -> &Rc<RefCell<EventLog>> {
         &self.0.log
     }
 
@@ -466,7 +466,7 @@ impl Handle {
     }
 
     /// The clock that the node runs on.
-    pub fn clock(&self) -> &Clock {
+    pub(crate) fn clock(&self) -> &Clock {
         &self.0.clock
     }
 

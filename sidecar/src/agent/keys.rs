@@ -26,7 +26,7 @@ const GENERATION: &str = "generation";
 
 /// Why a key file cannot be used.
 #[derive(Debug, thiserror::Error)]
-pub enum KeyFileError {
+pub(crate) enum KeyFileError {
     /// The file cannot be read.
     #[error("cannot read the key file {path}: {error}; {}", advice(.error))]
     Unreadable {

@@ -47,41 +47,35 @@ use rustix::io::Errno;
 use smol::Timer;
 use zeroize::Zeroizing;
 
-pub use advertise::AdvertiseError;
+pub(crate) use advertise::AdvertiseError;
 pub(crate) use command::ReloadError;
 #[cfg(test)]
 pub(crate) use command::outcome;
-pub use command::{
+pub(crate) use command::{
     AppCommand, Attached, Attending, CallCommand, Calling, Command, CommandError, KeyCommand,
     LedgerCommand, LockCommand, Locking, Outcome, Request, Watching,
 };
-pub use events::EventLog;
+pub(crate) use events::EventLog;
 pub(crate) use features::{
     AppSnapshot, Delivery, DismissError, Drain, Resumption, RunOf, SavedServices, Selection,
     ServiceFailure, Serving, ShardFailure, TagFailure, TagState, TagStore, Worker, Write,
     WriteError, WriteRequest, address_candidates, is_local, local_or_loopback,
 };
-pub use handle::Handle;
+pub(crate) use handle::Handle;
 pub(crate) use handle::{Listeners, Paths};
 pub(crate) use interfaces::select_addresses;
-pub use keys::KeyFileError;
+pub(crate) use keys::KeyFileError;
 #[cfg(feature = "fuzz")]
 pub(crate) use keys::render as render_keys;
 pub(crate) use keys::{generate as generate_key, parse as parse_keys, read as read_keys};
 pub(crate) use report::AcceptErrorLog;
-pub use sockets::SocketsError;
+pub(crate) use sockets::SocketsError;
 pub(crate) use sockets::{own_addresses, own_interfaces};
-pub use storage::MemoryError;
+pub(crate) use storage::MemoryError;
 pub(crate) use storage::StoreMetrics;
 pub(crate) use user_names::{UserNames, refresh_ids};
 
-#[doc(hidden)]
-#[allow(deprecated, reason = "paths of release 0.1")]
-pub use crate::{
-    clock::Clock,
-    compat::{Orders, run, run_embedded},
-};
-
+use crate::clock::Clock;
 use crate::log::LogError;
 use crate::settings::{DataDir, Settings, usual_data_directories};
 pub(crate) use event_loop::EventLoop;
@@ -99,7 +93,7 @@ const SEED_LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Why the agent failed to start, or exited without leaving the cluster.
 #[derive(Debug, thiserror::Error)]
-pub enum AgentError {
+pub(crate) enum AgentError {
     /// The protocol sockets cannot be opened. The agent did not start.
     #[error(transparent)]
     Sockets(#[from] SocketsError),
@@ -158,7 +152,7 @@ pub enum AgentError {
 impl AgentError {
     /// The exit status: 2 for invalid settings, 3 if the name is taken, 128 plus the signal number
     /// after a signal, and otherwise 1.
-    pub fn exit_code(&self) -> u8 {
+    pub(crate) fn exit_code(&self) -> u8 {
         match self {
             AgentError::New(NewError::Config(_)) | AgentError::Seed(_) => 2,
             AgentError::NameTaken { .. } => 3,

@@ -110,7 +110,7 @@ impl Batch {
 
 /// Why a protocol socket cannot be opened.
 #[derive(Debug, thiserror::Error)]
-pub enum SocketsError {
+pub(crate) enum SocketsError {
     /// The address is already in use.
     #[error(
         "{addr} ({protocol}) is in use, possibly by another agent; choose another address or port \

@@ -157,7 +157,7 @@ impl Bounds {
 /// Runs `main` and the executor's tasks, yielding to the rest of the thread after each task.
 /// `LocalExecutor::run` yields only after 200 steps, which is enough to serialize megabytes for
 /// busy clients while the protocol waits.
-pub async fn in_turns<T>(executor: &LocalExecutor<'_>, main: impl Future<Output = T>) -> T {
+pub(crate) async fn in_turns<T>(executor: &LocalExecutor<'_>, main: impl Future<Output = T>) -> T {
     let tasks = async {
         loop {
             executor.tick().await;

@@ -1,11 +1,5 @@
 //! The `muster` command line: argument parsing and dispatch.
 
-#[deprecated(since = "0.2.0", note = "use `muster_client::AsyncClient`")]
-#[allow(deprecated, reason = "the module uses its own items")]
-pub mod client;
-#[deprecated(since = "0.2.0", note = "use `muster_client::Events`")]
-pub mod sse;
-
 mod advice;
 mod commands;
 mod help;

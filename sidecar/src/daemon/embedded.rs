@@ -54,7 +54,7 @@ impl Orders {
 
 /// Runs a member on this thread until it has left or fails. `serving` is called with the path of
 /// the local socket once it accepts connections.
-pub fn run_embedded(
+pub(crate) fn run_embedded(
     settings: Settings,
     orders: &Orders,
     serving: impl FnOnce(PathBuf),

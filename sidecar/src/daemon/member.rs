@@ -1,5 +1,6 @@
 //! An embedded member on its own thread, and its builder.
 
+use std::error::Error;
 use std::ffi::{OsStr, OsString};
 use std::fmt::Display;
 use std::fs::Permissions;
@@ -14,7 +15,7 @@ use muster_client::Client;
 use tempfile::TempDir;
 
 use super::{DaemonError, Orders, run_embedded};
-use crate::agent::system;
+use crate::agent::{AgentError, system};
 use crate::settings::literal::MARK;
 use crate::settings::{Preset, Settings, SettingsError, temporary_root};
 
@@ -44,13 +45,35 @@ pub struct MemberBuilder {
 pub enum MemberError {
     /// The settings are invalid.
     #[error(transparent)]
-    Settings(#[from] SettingsError),
+    Settings(Box<dyn Error + Send + Sync>),
     /// The directory of the private socket could not be created.
     #[error("cannot create a directory for the socket: {0}; set TMPDIR, or the setting `socket`")]
     Directory(io::Error),
-    /// The agent failed.
+    /// A live member already has this name.
     #[error(transparent)]
-    Agent(#[from] DaemonError),
+    NameTaken(Box<dyn Error + Send + Sync>),
+    /// The agent failed for another reason, such as a port that is in use.
+    #[error(transparent)]
+    Agent(Box<dyn Error + Send + Sync>),
+}
+
+impl From<SettingsError> for MemberError {
+    fn from(error: SettingsError) -> MemberError {
+        MemberError::Settings(error.into())
+    }
+}
+
+impl From<DaemonError> for MemberError {
+    fn from(error: DaemonError) -> MemberError {
+        match (&error, error.exit_code()) {
+            (DaemonError::Agent(AgentError::NameTaken { .. }), _) => {
+                MemberError::NameTaken(error.into())
+            }
+            // The core has rejected a setting or a seed.
+            (_, 2) => MemberError::Settings(error.into()),
+            _ => MemberError::Agent(error.into()),
+        }
+    }
 }
 
 impl Member {

@@ -16,7 +16,8 @@ use muster_swim::{Node, limits};
 use smol::LocalExecutor;
 use smol::channel::{Receiver, bounded};
 
-pub use embedded::{Orders, run_embedded};
+pub use embedded::Orders;
+pub(crate) use embedded::run_embedded;
 pub use member::{Member, MemberBuilder, MemberError};
 
 use crate::agent::departure::DepartureFile;
@@ -36,7 +37,7 @@ const RESTART_STATUS: u8 = 75;
 
 /// An error that prevented an agent from starting, or stopped it without leaving the cluster.
 #[derive(Debug, thiserror::Error)]
-pub enum DaemonError {
+pub(crate) enum DaemonError {
     /// The member failed.
     #[error(transparent)]
     Agent(#[from] AgentError),
@@ -55,7 +56,7 @@ pub enum DaemonError {
 
 impl DaemonError {
     /// The exit status: that of the [`AgentError`], or otherwise 1.
-    pub fn exit_code(&self) -> u8 {
+    pub(crate) fn exit_code(&self) -> u8 {
         match self {
             DaemonError::Agent(error) => error.exit_code(),
             DaemonError::LocalSocket(_) | DaemonError::Http(_) | DaemonError::Folder(_) => 1,
@@ -63,12 +64,8 @@ impl DaemonError {
     }
 }
 
-/// Runs an agent until it has left or fails. This blocks, and must be called only once per process.
-pub fn run(settings: Settings) -> Result<(), DaemonError> {
-    run_to_status(settings).map(drop)
-}
-
-/// Like [`run`], and returns the exit status.
+/// Runs an agent until it has left or fails, and returns the exit status. This blocks, and must be
+/// called only once per process.
 pub(crate) fn run_to_status(settings: Settings) -> Result<u8, DaemonError> {
     if let Some(parent) = settings.parent {
         process::exit_with_parent(parent).map_err(system("set the parent-death signal"))?;
@@ -241,12 +238,7 @@ async fn run_instance(
         // Nothing is sent on this channel: closing it is the signal.
         let _ = stopped.recv().await;
     };
-    let api = executor.spawn(api::serve_with_rules(
-        listener,
-        tcp,
-        handle.clone(),
-        until_stopped,
-    ));
+    let api = executor.spawn(api::serve(listener, tcp, handle.clone(), until_stopped));
     let _watchdog = log.as_ref().and_then(|_| {
         notify::ready();
         let handle = handle.clone();

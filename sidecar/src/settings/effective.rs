@@ -71,7 +71,7 @@ impl Settings {
             (Some(given), _) => given.place.to_string(),
             (None, "name") => "host name".to_owned(),
             (None, name) if name != "preset" && setting.is_protocol() => {
-                let preset = || Place::Preset(self.preset_name()).to_string();
+                let preset = || Place::Preset(self.preset.as_str()).to_string();
                 self.leading_setting(name)
                     .map_or_else(preset, str::to_owned)
             }

@@ -10,7 +10,7 @@ pub(super) type Values = BTreeMap<&'static str, Vec<String>>;
 
 /// The settings given on the command line. Include it in a clap command with `#[command(flatten)]`.
 #[derive(Clone, Debug, Default)]
-pub struct Flags {
+pub(crate) struct Flags {
     pub(super) values: Values,
     pub(super) config: Option<PathBuf>,
     pub(super) parent: Option<Parent>,
@@ -18,9 +18,9 @@ pub struct Flags {
 
 /// The parent process whose exit terminates the agent, even if the parent is killed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Parent {
+pub(crate) struct Parent {
     /// Its pid. `None` means the parent at the time the agent starts.
-    pub pid: Option<u32>,
+    pub(crate) pid: Option<u32>,
 }
 
 impl Flags {

@@ -43,14 +43,13 @@ use crate::access::{Access, CONSUL_HTTP, Grant, Lists, Rights, Rules};
 use crate::history::Limits;
 use crate::service::ServiceSpec;
 
-pub use flags::{Flags, Parent};
-pub(crate) use preset::AnyPreset;
+pub(crate) use flags::{Flags, Parent};
 pub use preset::Preset;
-pub use problem::{Place, Problem, SettingsError};
-pub use socket::{PATH_BYTES, default_socket, prepare_directory, socket_candidates};
-pub use state::usual_data_directories;
+pub(crate) use problem::{Place, Problem, SettingsError};
+pub(crate) use socket::{PATH_BYTES, default_socket, prepare_directory, socket_candidates};
+pub(crate) use state::usual_data_directories;
 pub(crate) use table::of_protocol;
-pub use table::{Setting, TABLE};
+pub(crate) use table::{Setting, TABLE};
 
 pub(crate) use document::{Document, read_text};
 pub(crate) use effective::Effective;
@@ -71,119 +70,117 @@ use layer::Given;
 use tolerance::Tolerance;
 
 /// The default UDP and TCP port.
-pub const DEFAULT_PORT: u16 = 7946;
+pub(crate) const DEFAULT_PORT: u16 = 7946;
 
 /// The validated settings of an agent.
 #[derive(Clone, Debug)]
-pub struct Settings {
+pub(crate) struct Settings {
     /// The cluster name. Traffic from other clusters is rejected.
-    pub cluster: Name,
+    pub(crate) cluster: Name,
     /// The member name, unique in the cluster. It defaults to the host name.
-    pub name: Name,
+    pub(crate) name: Name,
     /// The UDP and TCP listen address. Port 0 selects a free port.
-    pub bind: SocketAddr,
+    pub(crate) bind: SocketAddr,
     /// The address at which other members reach this one, if it differs from `bind`.
-    pub advertise: Option<Advertise>,
+    pub(crate) advertise: Option<Advertise>,
     /// Set if `bind` or `advertise` names an interface or a subnet. The agent then fills in the
     /// address when it starts.
     pub(crate) bind_selector: Option<Selector>,
     pub(crate) advertise_selector: Option<Selector>,
     /// The seeds to join through, each as `host:port` with the default port filled in.
-    pub seeds: Vec<String>,
+    pub(crate) seeds: Vec<String>,
     /// The file with the cluster's keys. `None` disables encryption.
-    pub key_file: Option<PathBuf>,
+    pub(crate) key_file: Option<PathBuf>,
     /// How long a removed key is still accepted for decryption.
-    pub key_grace: Duration,
+    pub(crate) key_grace: Duration,
     /// The policy for unencrypted traffic, or `None` if it is not set.
-    pub plaintext: Option<Plaintext>,
+    pub(crate) plaintext: Option<Plaintext>,
     /// The tags that this member starts with.
-    pub tags: Tags,
+    pub(crate) tags: Tags,
     /// The directory for this member's persistent state.
     pub(crate) data_dir: DataDir,
     /// Whether this member never votes.
-    pub non_voting: bool,
+    pub(crate) non_voting: bool,
     /// An app that must be attached for this member to be in the cluster.
-    pub require: Option<String>,
+    pub(crate) require: Option<String>,
     /// How long the ledgers and endpoints of apps outlive a stopped agent.
-    pub restart_grace: Duration,
+    pub(crate) restart_grace: Duration,
     /// Whether a signal makes this member leave permanently, instead of stopping for a restart.
-    pub leave_on_terminate: bool,
+    pub(crate) leave_on_terminate: bool,
     /// Whether this member never returns under its name. That implies `leave_on_terminate`.
     pub(crate) ephemeral: bool,
     /// When the agent's supervisor restarts it, if that is known.
     pub(crate) restart_policy: Option<RestartPolicy>,
     /// The path of the local socket. `None` means [`default_socket`].
-    pub socket: Option<PathBuf>,
+    pub(crate) socket: Option<PathBuf>,
     /// The access rules of the local socket.
-    pub access: Access,
+    pub(crate) access: Access,
     /// The users that may use locks, shards, apps, calls and ledgers, but administer nothing.
-    pub app_users: Vec<String>,
+    pub(crate) app_users: Vec<String>,
     /// The groups with the same access.
-    pub app_groups: Vec<String>,
+    pub(crate) app_groups: Vec<String>,
     /// The entries of `app_rights` as they were written, and what they grant.
     app_rights: Vec<String>,
     pub(crate) rights: Rights,
     /// The TCP address of the read-only API, if it is enabled.
-    pub http: Option<SocketAddr>,
+    pub(crate) http: Option<SocketAddr>,
     /// The TCP address of the health checks and the metrics alone, if it is enabled.
     pub(crate) monitoring_http: Option<SocketAddr>,
     /// The host names that the read-only API accepts in `Host`, in lower case.
-    pub http_hosts: Vec<String>,
+    pub(crate) http_hosts: Vec<String>,
     /// The directory with one file for each service, if there is one.
-    pub service_dir: Option<PathBuf>,
+    pub(crate) service_dir: Option<PathBuf>,
     /// The services of the settings file and of that directory.
     pub(crate) services: Vec<ServiceSpec>,
     /// Warnings about the files of that directory.
     service_warnings: Vec<Problem>,
     /// The address of the DNS listener, if it is enabled.
-    pub dns: Option<SocketAddr>,
+    pub(crate) dns: Option<SocketAddr>,
     /// The DNS zone, in lower case and without a final dot.
-    pub dns_domain: String,
+    pub(crate) dns_domain: String,
     /// How long DNS answers may be cached, in whole seconds.
-    pub dns_ttl: Duration,
+    pub(crate) dns_ttl: Duration,
     /// Whether DNS leaves out the endpoints that warn.
     pub(crate) dns_only_passing: bool,
     /// The address of the listener for Consul's API, if it is enabled.
-    pub consul_http: Option<SocketAddr>,
+    pub(crate) consul_http: Option<SocketAddr>,
     /// The subnets whose hosts may write through Consul's API.
     pub(crate) consul_write_from: Vec<String>,
     /// The subnets that the checks of clients may connect to.
     pub(crate) check_subnets: Vec<String>,
     /// The number of events kept for clients that reconnect.
-    pub event_buffer: usize,
+    pub(crate) event_buffer: usize,
     pub(crate) history: Limits,
     /// The log level.
-    pub log_level: LevelFilter,
+    pub(crate) log_level: LevelFilter,
     /// The log format.
-    pub log_format: LogFormat,
-    /// The preset on which the protocol settings are based. For `fast`, it is [`Preset::Lan`]; see
-    /// [`Settings::preset_name`].
-    pub preset: Preset,
+    pub(crate) log_format: LogFormat,
+    /// The preset on which the protocol settings are based.
+    pub(crate) preset: Preset,
     /// The protocol settings, apart from those that only [`Settings::protocol`] has.
-    pub swim: Config,
+    pub(crate) swim: Config,
     /// The parent process whose exit terminates the agent.
-    pub parent: Option<Parent>,
+    pub(crate) parent: Option<Parent>,
     /// Warnings about `MUSTER_*` variables that resemble no setting.
     unread: Vec<Problem>,
     /// Whether the settings are for the simulator, which also allows the presets of the papers.
     simulated: bool,
-    any_preset: AnyPreset,
     given: Layers,
     tolerance: Tolerance,
 }
 
 /// The address that a member gives to other members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Advertise {
+pub(crate) struct Advertise {
     /// The IP address, which is never a wildcard.
-    pub ip: IpAddr,
+    pub(crate) ip: IpAddr,
     /// The port, which is never 0. `None` means the port of `bind`.
-    pub port: Option<u16>,
+    pub(crate) port: Option<u16>,
 }
 
 /// The format of log lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum LogFormat {
+pub(crate) enum LogFormat {
     /// `TIME LEVEL type key=value ...`
     Text,
     /// One JSON object per line.
@@ -220,14 +217,14 @@ fn is_elsewhere(seed: &str) -> bool {
 
 impl LogFormat {
     /// Looks up a format by name.
-    pub fn named(word: &str) -> Option<LogFormat> {
+    pub(crate) fn named(word: &str) -> Option<LogFormat> {
         [LogFormat::Text, LogFormat::Json]
             .into_iter()
             .find(|format| format.as_str() == word)
     }
 
     /// The format's name.
-    pub fn as_str(self) -> &'static str {
+    pub(crate) fn as_str(self) -> &'static str {
         match self {
             LogFormat::Text => "text",
             LogFormat::Json => "json",
@@ -237,13 +234,13 @@ impl LogFormat {
 
 impl Settings {
     /// Merges the flags, the process's environment, and the file that either of them specifies.
-    pub fn load(flags: Flags) -> Result<Settings, SettingsError> {
+    pub(crate) fn load(flags: Flags) -> Result<Settings, SettingsError> {
         let loaded = Settings::load_with(flags, |name| std::env::var_os(name));
         unread::noted(loaded, unread::unread(std::env::vars_os()))
     }
 
     /// Like [`Settings::load`], but looks up variables with `variable`.
-    pub fn load_with(
+    pub(crate) fn load_with(
         flags: Flags,
         variable: impl Fn(&str) -> Option<OsString>,
     ) -> Result<Settings, SettingsError> {
@@ -277,7 +274,7 @@ impl Settings {
 
     /// Parses the text of a settings file, ignoring flags and variables. Error messages use `name`
     /// as the file name.
-    pub fn of_text(name: &Path, text: &str) -> Result<Settings, SettingsError> {
+    pub(crate) fn of_text(name: &Path, text: &str) -> Result<Settings, SettingsError> {
         let mut problems = Vec::new();
         let layers = Layers {
             file: file::of_text(name, text, Scope::Agent, &mut problems),
@@ -317,7 +314,7 @@ impl Settings {
     }
 
     /// Warnings about settings that are valid but probably not what the user meant.
-    pub fn doubts(&self) -> Vec<String> {
+    pub(crate) fn doubts(&self) -> Vec<String> {
         let known = [
             (
                 self.non_voting && self.seeds.is_empty(),
@@ -379,12 +376,7 @@ impl Settings {
             .filter_map(|(holds, words)| holds.then_some(words))
     }
 
-    /// The value of the `preset` setting.
-    pub fn preset_name(&self) -> &'static str {
-        self.any_preset.as_str()
-    }
-
-    fn of_preset(preset: AnyPreset, given: Layers) -> Settings {
+    fn of_preset(preset: Preset, given: Layers) -> Settings {
         let known = |text| Name::new(text).expect("the literal is a valid name");
         Settings {
             cluster: known("muster"),
@@ -428,8 +420,7 @@ impl Settings {
             history: Limits::DEFAULT,
             log_level: LevelFilter::INFO,
             log_format: LogFormat::Text,
-            preset: preset.listed(),
-            any_preset: preset,
+            preset,
             swim: preset.config(),
             tolerance: Tolerance::default(),
             parent: None,
@@ -444,7 +435,7 @@ impl Settings {
 fn merge(layers: Layers, problems: &mut Vec<Problem>) -> Settings {
     let lowest_first = [&layers.file, &layers.variables, &layers.flags].map(Clone::clone);
     let lowest_first: Vec<&Layer> = lowest_first.iter().collect();
-    let mut settings = Settings::of_preset(AnyPreset::of_layers(&lowest_first, false), layers);
+    let mut settings = Settings::of_preset(Preset::of_layers(&lowest_first, false), layers);
     let origins = apply(&lowest_first, TABLE.iter(), &mut settings, problems);
     if !origins.contains_key("name") {
         let host = rustix::system::uname();
@@ -592,7 +583,7 @@ fn check_ranges(
     for error in errors.filter(|error| !is_derived(error.setting)) {
         let (place, given) = match origins.get(error.setting) {
             Some(given) => (given.place.clone(), given.shown.clone()),
-            None => (Place::Preset(settings.preset_name()), error.given),
+            None => (Place::Preset(settings.preset.as_str()), error.given),
         };
         let allowed = values::tidy_range(&error.allowed);
         problems.push(Problem::Value {

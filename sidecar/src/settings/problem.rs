@@ -7,11 +7,11 @@ use muster_swim::NameError;
 
 /// All errors in the settings. There is at least one.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SettingsError(pub Vec<Problem>);
+pub(crate) struct SettingsError(pub Vec<Problem>);
 
 /// One error in the settings.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Problem {
+pub(crate) enum Problem {
     /// An invalid value.
     #[error("{place}: {name} is {given}, but must be {allowed}")]
     Value {
@@ -83,7 +83,7 @@ pub enum Problem {
 
 /// Where a value was given.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Place {
+pub(crate) enum Place {
     /// A flag, including its dashes, or `MemberBuilder`.
     Flag(String),
     /// An environment variable.

@@ -8,7 +8,7 @@ use super::file::{self, Scope};
 use super::flags::ProtocolFlags;
 use super::layer::{self, Layer};
 use super::problem::Problem;
-use super::{AnyPreset, Layers, Settings, TABLE, apply};
+use super::{Layers, Preset, Settings, TABLE, apply};
 
 /// Reads the protocol settings in an agent's file, and ignores its other settings.
 pub(crate) fn protocol_of_file(path: &Path, problems: &mut Vec<Problem>) -> Layer {
@@ -25,7 +25,7 @@ pub(crate) fn merge_protocol(
     lowest_first: &[&Layer],
     problems: &mut Vec<Problem>,
 ) -> ProtocolSettings {
-    let preset = AnyPreset::of_layers(lowest_first, true);
+    let preset = Preset::of_layers(lowest_first, true);
     let mut settings = Settings::of_preset(preset, Layers::default());
     settings.simulated = true;
     let protocol = TABLE.iter().filter(|setting| setting.is_protocol());

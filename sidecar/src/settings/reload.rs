@@ -39,7 +39,7 @@ const GUARDS: [(&str, &[&str]); 4] = [
 
 impl Settings {
     /// Reads the file again, and merges it with the original flags and variables.
-    pub fn reload(&self) -> Result<Settings, SettingsError> {
+    pub(crate) fn reload(&self) -> Result<Settings, SettingsError> {
         let mut problems = Vec::new();
         let mut layers = self.given.clone();
         if let Some(path) = &layers.config {

@@ -8,13 +8,13 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 
-pub use muster_client::socket_candidates;
+pub(crate) use muster_client::socket_candidates;
 
 /// The maximum length of a socket path: `sun_path` has 108 bytes, including the terminating NUL.
-pub const PATH_BYTES: usize = 107;
+pub(crate) const PATH_BYTES: usize = 107;
 
 /// The default socket path: the first of [`socket_candidates`] that is meant for this user.
-pub fn default_socket() -> PathBuf {
+pub(crate) fn default_socket() -> PathBuf {
     let mut candidates = socket_candidates();
     // Cron does not look in the directory of root's login session, which ends with the session. An
     // agent that runs beside the system's own still needs it.
@@ -33,7 +33,7 @@ pub fn default_socket() -> PathBuf {
 
 /// Creates the directory of a default socket. The directory in `/tmp` must be private and owned by
 /// this user, because anyone could have created it first.
-pub fn prepare_directory(socket: &Path) -> io::Result<()> {
+pub(crate) fn prepare_directory(socket: &Path) -> io::Result<()> {
     let Some(directory) = socket.parent() else {
         return Ok(());
     };
@@ -86,4 +86,28 @@ fn private_directory() -> PathBuf {
     let mut last = socket_candidates().pop().unwrap_or_default();
     last.pop();
     last
+}
+
+#[cfg(test)]
+mod tests {
+    use std::process::Command;
+
+    use muster_tests::{TestDir, stdout};
+
+    use super::*;
+
+    #[test]
+    fn the_directory_ignores_the_umask() {
+        // All threads share the umask, so the test runs itself in another process.
+        if let Some(socket) = std::env::var_os("SOCKET_TO_PREPARE") {
+            return prepare_directory(socket.as_ref()).expect("it is created");
+        }
+        let dir = TestDir::new();
+        let mut command = Command::new("sh");
+        command.args(["-c", r#"umask 077; exec "$0" directory_ignores_the_umask"#]);
+        command.arg(std::env::current_exe().expect("this program"));
+        stdout(command.env("SOCKET_TO_PREPARE", dir.path().join("run/s")));
+        let created = dir.path().join("run").metadata().expect("it exists");
+        assert_eq!(created.mode() & 0o777, 0o755);
+    }
 }

@@ -37,7 +37,7 @@ impl DataDir {
 
 /// The default data directory, and the fallback for when another member on this machine uses the
 /// first. Returns `None` if there is no state directory.
-pub fn usual_data_directories(member: &Name) -> Option<[PathBuf; 2]> {
+pub(crate) fn usual_data_directories(member: &Name) -> Option<[PathBuf; 2]> {
     let given = |variable: &str| env::var_os(variable);
     let is_root = rustix::process::geteuid().is_root();
     let folder = folder(given, is_root)?;

@@ -3,7 +3,7 @@
 use muster_swim::{App, Name, ProtocolSettings, limits};
 
 use super::synonyms::{SYNONYMS, equivalent};
-use super::{AnyPreset, DataDir, LogFormat, Settings, values};
+use super::{DataDir, LogFormat, Preset, Settings, values};
 
 const NAME: &str = "1 to 128 bytes of printable characters, without leading or trailing space";
 
@@ -14,11 +14,11 @@ const MAX_ACCOUNTS: usize = 1024;
 const MAX_HOSTS: usize = 64;
 
 /// One setting: the flag `--name`, the variable `MUSTER_NAME` and the key `name` in the file.
-pub struct Setting {
+pub(crate) struct Setting {
     /// The key in the settings file.
-    pub name: &'static str,
+    pub(crate) name: &'static str,
     /// The description for the help, without a final full stop.
-    pub doc: &'static str,
+    pub(crate) doc: &'static str,
     pub(super) value_name: &'static str,
     pub(super) form: Form,
     allowed: Allowed,
@@ -88,7 +88,7 @@ macro_rules! count {
 }
 
 /// Every setting, in the order of the help.
-pub static TABLE: &[Setting] = &[
+pub(crate) static TABLE: &[Setting] = &[
     Setting {
         name: "cluster",
         doc: "Name of the cluster; traffic from other clusters is rejected",
@@ -557,8 +557,8 @@ pub static TABLE: &[Setting] = &[
              swim, lha-probe, lha-suspicion, buddy-system, lifeguard or lifeguard-tuned",
         ),
         // The preset was applied before all other settings, so this only validates the name.
-        take: |s, text| AnyPreset::named(text, s.simulated).is_some(),
-        show: |s| s.preset_name().to_owned(),
+        take: |s, text| Preset::named(text, s.simulated).is_some(),
+        show: |s| s.preset.as_str().to_owned(),
     },
     Setting {
         name: "outage_tolerance",
@@ -687,7 +687,7 @@ pub static TABLE: &[Setting] = &[
 
 impl Setting {
     /// The flag without its dashes.
-    pub fn flag(&self) -> String {
+    pub(crate) fn flag(&self) -> String {
         match self.form {
             Form::Tags => "tag".to_owned(),
             Form::Text
@@ -701,12 +701,12 @@ impl Setting {
     }
 
     /// The environment variable.
-    pub fn variable(&self) -> String {
+    pub(crate) fn variable(&self) -> String {
         format!("MUSTER_{}", self.name.to_uppercase())
     }
 
     /// A description of the valid values.
-    pub fn allowed(&self) -> String {
+    pub(crate) fn allowed(&self) -> String {
         match self.allowed {
             Allowed::Words(words) | Allowed::CoreWords(words) => words.to_owned(),
             Allowed::Core => self.range_from_core(),
@@ -714,9 +714,9 @@ impl Setting {
     }
 
     /// The default value, or a description of it.
-    pub fn default_value(&self) -> String {
+    pub(crate) fn default_value(&self) -> String {
         (self.show)(&Settings::of_preset(
-            AnyPreset::DEFAULT,
+            Preset::DEFAULT,
             super::Layers::default(),
         ))
     }
@@ -771,7 +771,7 @@ impl Setting {
 
     /// Finds the valid range by applying a huge value and reading the error from `muster_swim`.
     fn range_from_core(&self) -> String {
-        let mut settings = Settings::of_preset(AnyPreset::DEFAULT, super::Layers::default());
+        let mut settings = Settings::of_preset(Preset::DEFAULT, super::Layers::default());
         let huge = match self.form {
             Form::Duration => "1000years",
             Form::Text
@@ -793,7 +793,7 @@ impl Setting {
 
 /// The protocol settings in `config`, in the order of the table and formatted as in the file.
 pub(crate) fn of_protocol(config: &ProtocolSettings) -> Vec<(&'static str, String)> {
-    let mut settings = Settings::of_preset(AnyPreset::DEFAULT, super::Layers::default());
+    let mut settings = Settings::of_preset(Preset::DEFAULT, super::Layers::default());
     settings.swim = config.config.clone();
     settings.tolerance.outage = Some(config.outage_tolerance);
     settings.tolerance.grace = Some(config.termination_grace);

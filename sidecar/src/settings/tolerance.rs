@@ -15,7 +15,7 @@ pub(super) struct Tolerance {
 
 impl Settings {
     /// All protocol settings: [`Settings::swim`], the outage tolerance and the termination grace.
-    pub fn protocol(&self) -> ProtocolSettings {
+    pub(crate) fn protocol(&self) -> ProtocolSettings {
         let mut settings = ProtocolSettings::from(self.swim.clone());
         // On its own, a short `lease` selects short leases of locks, and so a low tolerance.
         let derived = settings.outage_tolerance.min(self.tolerance_of_preset());
@@ -26,7 +26,7 @@ impl Settings {
     }
 
     fn tolerance_of_preset(&self) -> Duration {
-        ProtocolSettings::from(self.any_preset.config()).outage_tolerance
+        ProtocolSettings::from(self.preset.config()).outage_tolerance
     }
 
     /// Warnings about settings that undercut the tolerance, or that of the preset.
@@ -67,7 +67,7 @@ impl Settings {
     }
 
     fn lowering_setting(&self) -> &'static str {
-        match self.swim.lease < self.any_preset.config().lease {
+        match self.swim.lease < self.preset.config().lease {
             true => "lease",
             false => "probe_timeout_min",
         }
@@ -77,7 +77,7 @@ impl Settings {
     pub(super) fn leading_setting(&self, name: &str) -> Option<&'static str> {
         let (own, preset) = (
             self.protocol(),
-            ProtocolSettings::from(self.any_preset.config()),
+            ProtocolSettings::from(self.preset.config()),
         );
         match name {
             "stall_timeout" if own.stall_timeout != preset.stall_timeout => {

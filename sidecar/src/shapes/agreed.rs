@@ -10,7 +10,7 @@ use super::{Case, Coordinator, Evidence, Hearing, Suspicion, Testimony, millis, 
 use crate::clock::Clock;
 
 /// Describes the coordinator, if there is one. `me` is the local member.
-pub fn coordinator(agreement: &Agreement, me: &Name) -> Option<Coordinator> {
+pub(crate) fn coordinator(agreement: &Agreement, me: &Name) -> Option<Coordinator> {
     let name = agreement.coordinator.as_ref()?;
     Some(Coordinator {
         name: name.to_string(),
@@ -22,12 +22,12 @@ pub fn coordinator(agreement: &Agreement, me: &Name) -> Option<Coordinator> {
 }
 
 /// Formats a lineage in hexadecimal: the cluster's random ID, then the number of recoveries.
-pub fn lineage_word(lineage: Lineage) -> String {
+pub(crate) fn lineage_word(lineage: Lineage) -> String {
     format!("{:016x}{:04x}", lineage.family, lineage.generation)
 }
 
 /// Collects the evidence against a member, or returns `None` if there is none.
-pub fn evidence(
+pub(crate) fn evidence(
     name: &str,
     member: Option<&MemberInfo>,
     accusers: &[Name],

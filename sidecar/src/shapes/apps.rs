@@ -8,7 +8,7 @@ use muster_swim::{AppHealth, AppState, Ending, MemberInfo, State};
 use super::{App, Ended, Health, SignalWord, Word};
 
 /// Converts an app's record.
-pub fn app(app: &muster_swim::App) -> App {
+pub(crate) fn app(app: &muster_swim::App) -> App {
     let attachment = app.attachment.0;
     match &app.state {
         AppState::Up { health, note } => App {
@@ -30,7 +30,7 @@ pub fn app(app: &muster_swim::App) -> App {
 }
 
 /// Converts a member's apps. If the member has died or left, all of them are shown as down.
-pub fn apps_of(info: &MemberInfo) -> BTreeMap<String, App> {
+pub(crate) fn apps_of(info: &MemberInfo) -> BTreeMap<String, App> {
     let ended = match info.state {
         State::Dead => Some("member-dead"),
         State::Left => Some("member-left"),
@@ -67,7 +67,7 @@ pub(super) fn signal_of(ending: Ending) -> Option<Word> {
 }
 
 /// The name of a signal, or `SIG` and its number if it has none.
-pub fn signal_name(number: u8) -> Word {
+pub(crate) fn signal_name(number: u8) -> Word {
     let place = usize::from(number).checked_sub(1);
     match place.and_then(|place| SIGNALS.get(place)) {
         Some(name) => (*name).into(),
@@ -80,7 +80,7 @@ fn signal_number(name: &str) -> Option<u8> {
 }
 
 /// Converts a client's report of how an app ended. The error is a message for the client.
-pub fn ending(ended: &Ended) -> Result<Ending, String> {
+pub(crate) fn ending(ended: &Ended) -> Result<Ending, String> {
     let signal = match &ended.signal {
         None => None,
         Some(SignalWord::Number(number)) => Some((*number, number.to_string())),
@@ -98,7 +98,7 @@ pub fn ending(ended: &Ended) -> Result<Ending, String> {
 }
 
 /// Converts a client's health report, or returns `None` for an unknown health value.
-pub fn health(said: &Health) -> Option<AppHealth> {
+pub(crate) fn health(said: &Health) -> Option<AppHealth> {
     let mut all = AppHealth::ALL.into_iter();
     all.find(|health| health.as_str() == said.health)
 }

@@ -40,7 +40,7 @@ impl EventReport<'_> {
 }
 
 /// Converts an event. The cursor stays empty until the event is published.
-pub fn event(event: &muster_swim::Event, clock: &Clock) -> Event {
+pub(crate) fn event(event: &muster_swim::Event, clock: &Clock) -> Event {
     Event {
         cursor: String::new(),
         time: rfc3339(clock.wall(event.time)),

@@ -8,7 +8,7 @@ use super::{Key, KeyMember, Keys, rfc3339};
 use crate::clock::Clock;
 
 /// Combines this node's keyring with the keys that `holders` reported.
-pub fn keys(node: &Node, holders: &[KeyHolder], clock: &Clock) -> Keys {
+pub(crate) fn keys(node: &Node, holders: &[KeyHolder], clock: &Clock) -> Keys {
     let ring = node.keyring();
     let plaintext = match ring {
         Some(_) => node.plaintext(),

@@ -13,7 +13,7 @@ use super::{Details, Event, Lock, LockHolder, LockLine, PastLock, millis, rfc333
 use crate::clock::Clock;
 
 /// Converts an update for a lock's holder or waiter. Returns `None` for an update to watchers.
-pub fn lock_line(news: &LockUpdate, clock: &Clock) -> Option<LockLine> {
+pub(crate) fn lock_line(news: &LockUpdate, clock: &Clock) -> Option<LockLine> {
     let line = |state: &'static str| LockLine {
         state: state.into(),
         ..LockLine::default()
@@ -86,7 +86,7 @@ fn reason(error: &LockError) -> &'static str {
 }
 
 /// Converts an entry of the lock table.
-pub fn lock(info: &LockInfo, clock: &Clock) -> Lock {
+pub(crate) fn lock(info: &LockInfo, clock: &Clock) -> Lock {
     let ago = time_ago(clock);
     let past = |past: &PastHolder| PastLock {
         member: past.member.to_string(),
@@ -225,7 +225,7 @@ pub(crate) fn annotate_lock_line(line: &mut LockLine, news: &LockUpdate, node: &
 }
 
 /// Builds a `lock-held` or `lock-free` event.
-pub fn lock_event(change: &LockChange, node: &Node, clock: &Clock) -> Event {
+pub(crate) fn lock_event(change: &LockChange, node: &Node, clock: &Clock) -> Event {
     let kind = match change.is_held {
         true => "lock-held",
         false => "lock-free",

@@ -3,8 +3,7 @@
 use std::os::unix::fs::MetadataExt;
 use std::process::Command;
 
-use muster_sidecar::settings::Preset;
-use muster_sidecar::{Member, MemberBuilder};
+use muster_sidecar::{Member, MemberBuilder, Preset};
 use muster_tests::{Agent, TestDir, stdout, wait_for};
 
 fn builder() -> MemberBuilder {

@@ -38,7 +38,6 @@ mod monitoring;
 mod old_kernel;
 mod pair;
 mod problems;
-mod release_0_1;
 mod reload;
 mod reset;
 mod resume_secrets;

@@ -3,7 +3,7 @@
 use std::fs;
 use std::net::TcpListener;
 
-use muster_sidecar::settings::{Settings, TABLE};
+use muster_sidecar::internal::AgentSettings;
 use muster_tests::{Agent, TestDir, muster, output, stdout, wait_for};
 use serde_json::{Value, json};
 
@@ -38,7 +38,7 @@ voters = 3
 
 /// The loaded settings, without the record of where they came from.
 fn loaded(text: &str) -> String {
-    let settings = Settings::of_text("muster.toml".as_ref(), text);
+    let settings = AgentSettings::from_toml("muster.toml", text);
     let settings = settings.unwrap_or_else(|error| panic!("{error}\n{text}"));
     let shown = format!("{settings:?}");
     let (values, _) = shown
@@ -73,10 +73,10 @@ fn the_output_is_a_settings_file_with_the_same_effect() {
         fs::write(&path, text).expect("the folder is writable");
         let printed = stdout(&mut muster(&["settings", "--config", &path]));
         assert_eq!(loaded(&printed), loaded(text), "{printed}");
-        for setting in TABLE {
+        for name in AgentSettings::names() {
             let mut lines = printed.lines().map(|line| line.trim_start_matches("# "));
-            let is_listed = lines.any(|line| line.split([' ', '.']).next() == Some(setting.name));
-            assert!(is_listed, "{} is missing:\n{printed}", setting.name);
+            let is_listed = lines.any(|line| line.split([' ', '.']).next() == Some(name));
+            assert!(is_listed, "{name} is missing:\n{printed}");
         }
     }
 }

@@ -3,27 +3,22 @@
 //! The clients run in a child process, so that memory and CPU time are the server's alone. A 1 ms
 //! timer stands in for the protocol: its lateness shows how long the API blocks the protocol.
 
-use std::cell::{Cell, RefCell};
+use std::cell::Cell;
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::process::{Child, Command, ExitCode, Stdio};
-use std::rc::Rc;
 use std::thread;
 use std::time::{Duration, Instant};
 
 use muster_benches::crowd::{self, Crowd};
 use muster_benches::rows::Options;
-use muster_sidecar::access::Access;
-use muster_sidecar::agent::EventLog;
-use muster_sidecar::agent::Handle;
-use muster_sidecar::clock::Clock;
-use muster_sidecar::{api, shapes};
-use muster_swim::{Config, Epoch, Event, EventKind, Node, View};
+use muster_sidecar::internal::ApiServer;
+use muster_swim::{Config, Epoch, Event, EventKind, Node, Time, View};
 use rustix::time::{ClockId, clock_gettime};
+use smol::Timer;
 use smol::channel::{Receiver, bounded};
 use smol::future::or;
-use smol::{LocalExecutor, Timer};
 use tempfile::TempDir;
 
 const LIST: &str = "list of all members";
@@ -109,31 +104,24 @@ fn measure() -> io::Result<()> {
 
 /// An API server for a member of a cluster of a given size.
 struct World {
-    handle: Handle,
+    server: ApiServer,
+    event: Event,
     folder: TempDir,
-    /// Never read, but dropping it would signal to the server that the agent has stopped.
-    _requests: Receiver<muster_sidecar::agent::Request>,
 }
 
 impl World {
     fn new(members: usize) -> World {
         let node = Crowd::new(members).informed_member(0, members, Config::lan());
-        let log = Rc::new(RefCell::new(EventLog::new(1, BUFFER)));
-        let (handle, requests) = Handle::new(node, log, Clock::start());
         World {
-            handle,
+            event: some_event(&node),
+            server: ApiServer::new(node, BUFFER),
             folder: TempDir::new().expect("a temporary folder"),
-            _requests: requests,
         }
     }
 
     /// Serves as the agent does until the client exits, calling `beat` every millisecond. Returns
     /// the worst lateness of `beat`, and the client's output.
     fn serve(&self, client: &mut Client, mut beat: impl FnMut()) -> io::Result<(Duration, String)> {
-        let listener = api::bind(&self.socket(), &Access::default()).map_err(io::Error::other)?;
-        let executor = LocalExecutor::new();
-        let serving = api::serve(listener, self.handle.clone(), Access::default());
-        let server = executor.spawn(serving);
         let worst = Cell::new(Duration::ZERO);
         let beats = async {
             // Missed ticks are skipped.
@@ -145,10 +133,12 @@ impl World {
                 beat();
             }
         };
-        let ended = client.start(&self.socket())?;
-        let done = async { ended.recv().await.map_err(io::Error::other)? };
-        let text = smol::block_on(api::in_turns(&executor, or(done, beats)))?;
-        drop(server);
+        let socket = self.socket();
+        let done = async {
+            let ended = client.start(&socket)?;
+            ended.recv().await.map_err(io::Error::other)?
+        };
+        let text = self.server.serve_during(&socket, or(done, beats))??;
         Ok((worst.get(), text))
     }
 
@@ -233,7 +223,7 @@ fn ask(socket: &Path, times: usize) -> io::Result<()> {
 
 fn fan_out(clients: usize, rate: usize, events: usize) -> io::Result<()> {
     let world = World::new(10);
-    let event = some_event(&world.handle);
+    let publish = world.server.publisher(&world.event);
     let numbers = [clients, rate, events].map(|number| number.to_string());
     let mut client = Client {
         words: [vec!["subscribe".to_owned()], numbers.to_vec()].concat(),
@@ -242,7 +232,6 @@ fn fan_out(clients: usize, rate: usize, events: usize) -> io::Result<()> {
     let mut start: Option<(Instant, Duration)> = None;
     let mut published = 0;
     let cpu = Cell::new(Duration::ZERO);
-    let log = world.handle.log();
     let (worst, text) = world.serve(&mut client, || {
         let (start, before) = match start {
             Some(start) => start,
@@ -253,7 +242,7 @@ fn fan_out(clients: usize, rate: usize, events: usize) -> io::Result<()> {
         let due = (start.elapsed().as_secs_f64() * rate as f64) as usize;
         let until = due.min(events).min(published + BURST);
         for _ in published..until {
-            log.borrow_mut().publish(event.clone());
+            publish();
         }
         published = published.max(until);
         cpu.set(processor_time() - before);
@@ -348,16 +337,16 @@ fn read_all(
     Ok((found, resets))
 }
 
-fn some_event(handle: &Handle) -> shapes::Event {
+fn some_event(node: &Node) -> Event {
     let event = Event {
-        time: handle.clock().now(),
-        member: handle.read(Node::me),
+        time: Time::ZERO,
+        member: node.me(),
         kind: EventKind::Updated,
         view: View(1),
         epoch: Epoch(1),
     };
     assert_eq!(event.member.name, crowd::name(0));
-    shapes::event(&event, handle.clock())
+    event
 }
 
 fn monotonic() -> Duration {

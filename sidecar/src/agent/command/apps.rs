@@ -9,7 +9,7 @@ use crate::agent::trigger::Trigger;
 
 /// A change to one of this member's apps.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum AppCommand {
+pub(crate) enum AppCommand {
     /// Attach an app to this member.
     Attach {
         /// The app's name.
@@ -38,7 +38,7 @@ pub enum AppCommand {
 /// An attached app. If the last clone is dropped before the app's end is reported, the app is
 /// reported as lost.
 #[derive(Clone)]
-pub struct Attached {
+pub(crate) struct Attached {
     app: Arc<str>,
     attachment: Attachment,
     _trigger: Arc<Trigger>,
@@ -58,12 +58,12 @@ impl Attached {
     }
 
     /// The app's name.
-    pub fn app(&self) -> &str {
+    pub(crate) fn app(&self) -> &str {
         &self.app
     }
 
     /// The number of this attachment.
-    pub fn attachment(&self) -> Attachment {
+    pub(crate) fn attachment(&self) -> Attachment {
         self.attachment
     }
 }

@@ -9,7 +9,7 @@ use crate::agent::trigger::Trigger;
 
 /// A client's request to make or serve calls.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum CallCommand {
+pub(crate) enum CallCommand {
     /// Call one or more members.
     Call(NewCall),
     /// Become a consumer of a topic's calls.
@@ -34,7 +34,7 @@ pub enum CallCommand {
 
 /// A call in progress. Dropping the last clone abandons it.
 #[derive(Clone, Debug)]
-pub struct Calling {
+pub(crate) struct Calling {
     pub(in crate::agent) trigger: Arc<Trigger>,
     pub(in crate::agent) news: Receiver<CallUpdate>,
 }
@@ -56,7 +56,7 @@ impl Eq for Calling {}
 
 /// A consumer of one topic's calls. Dropping the last clone unregisters it.
 #[derive(Clone, Debug)]
-pub struct Attending {
+pub(crate) struct Attending {
     pub(in crate::agent) id: ConsumerId,
     pub(in crate::agent) trigger: Arc<Trigger>,
     pub(in crate::agent) offers: Receiver<(Offer, Option<u32>)>,

@@ -6,7 +6,7 @@ use muster_swim::{Key, KeyChange, KeyId};
 
 /// An operation on the cluster's keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum KeyCommand {
+pub(crate) enum KeyCommand {
     /// List each member's keys.
     Look,
     /// Install a key on all members, for decryption only.

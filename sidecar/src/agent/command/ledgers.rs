@@ -4,7 +4,7 @@ use muster_swim::{LedgerPick, NewLedger};
 
 /// A client's operation on ledgers.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum LedgerCommand {
+pub(crate) enum LedgerCommand {
     /// Write a ledger.
     Write(NewLedger),
     /// List the orphaned ledgers.

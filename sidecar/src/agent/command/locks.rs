@@ -9,7 +9,7 @@ use crate::agent::trigger::Trigger;
 
 /// A client's operation on locks.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum LockCommand {
+pub(crate) enum LockCommand {
     /// Acquire a lock.
     Want(NewLock),
     /// Show the holder of one lock, or of all locks.
@@ -36,7 +36,7 @@ pub enum LockCommand {
 
 /// A requested or held lock. Dropping the last clone releases it or cancels the request.
 #[derive(Clone, Debug)]
-pub struct Locking {
+pub(crate) struct Locking {
     pub(in crate::agent) trigger: Arc<Trigger>,
     pub(in crate::agent) id: LockId,
     pub(in crate::agent) news: Receiver<LockUpdate>,
@@ -64,4 +64,4 @@ impl Eq for Locking {}
 
 /// A subscription to lock events. Dropping the last clone ends it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Watching(pub(in crate::agent) Arc<Trigger>);
+pub(crate) struct Watching(pub(in crate::agent) Arc<Trigger>);

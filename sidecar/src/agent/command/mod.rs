@@ -12,15 +12,15 @@ use muster_swim::{
 };
 use smol::channel::Sender;
 
-pub use apps::{AppCommand, Attached};
-pub use calls::{Attending, CallCommand, Calling};
-pub use keys::KeyCommand;
-pub use ledgers::LedgerCommand;
-pub use locks::{LockCommand, Locking, Watching};
+pub(crate) use apps::{AppCommand, Attached};
+pub(crate) use calls::{Attending, CallCommand, Calling};
+pub(crate) use keys::KeyCommand;
+pub(crate) use ledgers::LedgerCommand;
+pub(crate) use locks::{LockCommand, Locking, Watching};
 
 /// A request for the agent's event loop.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Command {
+pub(crate) enum Command {
     /// Set a tag on this member.
     SetTag {
         /// The tag's key.
@@ -70,7 +70,7 @@ pub enum Command {
 
 /// The result of a successful command.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Outcome {
+pub(crate) enum Outcome {
     /// The command succeeded and has no result.
     Done,
     /// The confirmed view, or the view that contains the removal. This member has received it.
@@ -95,7 +95,7 @@ pub enum Outcome {
 
 /// Why a command failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum CommandError {
+pub(crate) enum CommandError {
     /// The tag is invalid.
     #[error(transparent)]
     Tag(#[from] TagError),
@@ -151,11 +151,11 @@ pub enum CommandError {
 
 /// A command and the channel for its reply.
 #[derive(Debug)]
-pub struct Request {
+pub(crate) struct Request {
     /// The command.
-    pub command: Command,
+    pub(crate) command: Command,
     /// Has room for exactly one reply, so sending never blocks.
-    pub answer: Sender<Result<Outcome, CommandError>>,
+    pub(crate) answer: Sender<Result<Outcome, CommandError>>,
 }
 
 /// The channel for the reply to a request.

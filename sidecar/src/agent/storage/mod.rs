@@ -28,7 +28,7 @@ pub(super) use writer::Writer;
 
 /// Why the data directory cannot be used. Its stored state is unchanged.
 #[derive(Debug, thiserror::Error)]
-pub enum MemoryError {
+pub(crate) enum MemoryError {
     /// The path is not a directory.
     #[error("the data directory {} is not a directory: choose another path with --data-dir", .dir.display())]
     NotADirectory {

@@ -94,8 +94,8 @@ fn missing_protocol_file_is_named() {
 fn agent_rejects_the_presets_of_the_papers() {
     for preset in Preset::PAPERS {
         let word = preset.as_str();
-        assert_eq!(Preset::named(word), None, "{word}");
-        assert_eq!(Preset::simulated(word), Some(preset));
+        assert_eq!(Preset::named(word, false), None, "{word}");
+        assert_eq!(Preset::named(word, true), Some(preset));
         assert!(load(&["--preset", word], &[]).is_err(), "{word}");
     }
 }
@@ -103,7 +103,7 @@ fn agent_rejects_the_presets_of_the_papers() {
 #[test]
 fn the_agent_and_the_simulator_accept_the_fast_preset() {
     let settings = load(&[], &[("MUSTER_PRESET", "fast")]).expect("valid settings");
-    assert_eq!(settings.preset_name(), "fast");
+    assert_eq!(settings.preset.as_str(), "fast");
     assert_eq!(settings.swim, Config::fast());
     assert_eq!(protocol(&[], None, "preset = 'fast'"), Ok(Config::fast()));
 }

@@ -21,7 +21,7 @@ use crate::api::error::{ApiError, Kind};
 
 /// The API's TCP listener.
 #[derive(Debug)]
-pub struct HttpListener {
+pub(crate) struct HttpListener {
     pub(crate) inner: Async<ProcessLocal<TcpListener>>,
     addr: SocketAddr,
     pub(crate) hosts: Vec<String>,
@@ -39,7 +39,7 @@ pub(crate) struct TcpListeners {
 /// The TCP address could not be bound. Nothing was changed.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot serve HTTP on {addr}: {error}; choose another address with --http")]
-pub struct HttpError {
+pub(crate) struct HttpError {
     addr: SocketAddr,
     error: io::Error,
 }
@@ -52,14 +52,14 @@ impl HttpError {
 
 impl HttpListener {
     /// The bound address. If port 0 was requested, it has the port that the kernel chose.
-    pub fn addr(&self) -> SocketAddr {
+    pub(crate) fn addr(&self) -> SocketAddr {
         self.addr
     }
 }
 
 /// Listens on `addr`. Requests must use an IP address, `localhost` or one of `hosts` as their host
 /// name.
-pub fn bind_http(addr: SocketAddr, hosts: &[String]) -> Result<HttpListener, HttpError> {
+pub(crate) fn bind_http(addr: SocketAddr, hosts: &[String]) -> Result<HttpListener, HttpError> {
     let listener = ProcessLocal::open(|| TcpListener::bind(addr));
     let bound = listener.and_then(Async::new).and_then(|inner| {
         let addr = inner.get_ref().local_addr()?;

@@ -30,7 +30,7 @@ const LOCK_WAIT: Duration = Duration::from_secs(2);
 
 /// The API's UNIX socket. Dropping it removes the socket file, unless that has been replaced.
 #[derive(Debug)]
-pub struct Listener {
+pub(crate) struct Listener {
     // Dropped first: while the socket still listens, no other agent treats the file as stale and
     // replaces it.
     file: SocketFile,
@@ -45,7 +45,7 @@ impl Listener {
 
 /// The socket could not be created. Nothing was changed, unless the variant says otherwise.
 #[derive(Debug, thiserror::Error)]
-pub enum SocketError {
+pub(crate) enum SocketError {
     /// The path is too long for a UNIX socket address.
     #[error(
         "socket path {path:?} is {bytes} bytes long, but the limit is {PATH_BYTES}; choose a \
@@ -122,7 +122,7 @@ pub enum SocketError {
 ///
 /// The socket gets its mode and group under another name. The kernel checks them even before
 /// `listen`, so a client that reconnects would otherwise be denied access for a moment.
-pub fn bind(path: &Path, access: &Access) -> Result<Listener, SocketError> {
+pub(crate) fn bind(path: &Path, access: &Access) -> Result<Listener, SocketError> {
     access.check()?;
     let bytes = path.as_os_str().as_bytes().len();
     if bytes > PATH_BYTES {

@@ -178,3 +178,18 @@ fn a_locked_directory_is_reported() {
     drop(lock);
     bind_default(&path).expect("free again");
 }
+
+#[test]
+fn the_longest_path_works_after_a_crash_during_the_start() {
+    let dir = muster_tests::TestDir::new();
+    let stem = "s".repeat(crate::settings::PATH_BYTES - dir.path().as_os_str().len() - 2);
+    let [path, staged] = ['s', '~'].map(|last| dir.path().join(format!("{stem}{last}")));
+    drop(std::os::unix::net::UnixListener::bind(&staged).expect("it fits"));
+    // A child that another test is spawning may hold the listener for a moment.
+    muster_tests::wait_for("a stale socket", String::new, || {
+        UnixStream::connect(&staged).err()
+    });
+    let _listener = bind_default(&path).expect("it fits");
+    UnixStream::connect(&path).expect("it listens");
+    assert!(!staged.exists());
+}

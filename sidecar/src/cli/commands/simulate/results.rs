@@ -3,7 +3,7 @@
 use muster_swim::ProtocolSettings;
 use muster_swim::sim::scenario::{Outcome, Scenario, Summary};
 
-use crate::settings::{self, AnyPreset};
+use crate::settings::{self, Preset};
 
 /// The runs of one scenario, with one set of settings or with two that are compared.
 #[derive(Clone, Copy, Debug)]
@@ -77,7 +77,7 @@ pub(super) fn described(config: &ProtocolSettings) -> String {
 
 /// The agent's presets, then those of the papers.
 fn presets() -> Vec<(&'static str, ProtocolSettings)> {
-    let all = AnyPreset::all(true);
+    let all = Preset::all(true);
     all.map(|preset| (preset.as_str(), preset.config().into()))
         .collect()
 }
