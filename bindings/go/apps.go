@@ -1,11 +1,9 @@
 package muster
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"sync"
 	"time"
 )
@@ -75,8 +73,7 @@ type App struct {
 
 	mu   sync.Mutex
 	line *attachedLine
-	// id is empty if the agent is of release 0.5 or earlier.
-	id string
+	id   string
 	// goneSince is zero while the app is attached.
 	goneSince      time.Time
 	wasInterrupted bool
@@ -136,7 +133,7 @@ func (o AttachOptions) document() any {
 	for _, c := range o.Checks {
 		wanted.Checks = append(wanted.Checks, orZero(c.document()))
 	}
-	if !o.NoPort && o.Service == "" {
+	if !o.NoPort {
 		return wanted
 	}
 	// The outer field hides the inner one, and is sent although it is zero.
@@ -209,16 +206,7 @@ func (a *App) askQuorum(ctx context.Context) error {
 	a.mu.Lock()
 	r := newRequest("GET", "/v1/apps/%s/quorum", a.name).withAppID(a.id)
 	a.mu.Unlock()
-	err := a.client.do(ctx, r)
-	if !errors.Is(err, Code("no-such-route")) {
-		return err
-	}
-	// The agent is of release 0.5 or earlier.
-	err = a.client.do(ctx, newRequest("GET", "/readyz"))
-	if statusOf(err) == http.StatusServiceUnavailable {
-		return fmt.Errorf("%w: %w", ErrNoCoordinator, err)
-	}
-	return err
+	return a.client.do(ctx, r)
 }
 
 // Done is closed when the app has ended permanently. [App.Err] then returns why.
@@ -294,10 +282,15 @@ func (a *App) attach(
 		conn.close()
 		return nil, nil, err
 	}
+	id := conn.response.Header.Get("Muster-App-Id")
+	if id == "" && line.State == "up" {
+		conn.close()
+		return nil, nil, a.client.explainVersion(ctx, unexpected(conn.socket, "the app has no ID"))
+	}
 	conn.setTimeout(0)
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.id = conn.response.Header.Get("Muster-App-Id")
+	a.id = id
 	appIDs.Store(a.key(), a.id)
 	return conn, line, nil
 }
@@ -311,7 +304,7 @@ func (a *App) keepAttached(conn *conn, line *attachedLine) {
 		a.mu.Lock()
 		a.line, a.goneSince = line, time.Time{}
 		a.mu.Unlock()
-		resume := cmp.Or(line.Resume, "new")
+		resume := line.Resume
 		if line, err = readDocument(conn, (*attachedLine).isKnown); isTransient(err) {
 			conn.close()
 			conn, line, err = a.reattach(resume)

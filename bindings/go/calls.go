@@ -117,7 +117,7 @@ func (c *Client) Call(
 	}
 	// The agent then sends the whole response at once, which saves a wakeup.
 	r := orZero(options).request(ctx, target, topic, body).header("Muster-Buffer", "true")
-	conn, err := c.sendPooled(ctx, r)
+	conn, err := c.sendCall(ctx, r)
 	defer c.recycle(conn)
 	var result *Result
 	if err == nil {
@@ -144,7 +144,7 @@ func (c *Client) CallAll(
 	ctx context.Context, target, topic string, body []byte, options *CallOptions,
 ) iter.Seq2[*Result, error] {
 	return func(yield func(*Result, error) bool) {
-		conn, err := c.sendPooled(ctx, orZero(options).request(ctx, target, topic, body))
+		conn, err := c.sendCall(ctx, orZero(options).request(ctx, target, topic, body))
 		defer c.recycle(conn)
 		for err == nil {
 			var result *Result
@@ -181,6 +181,16 @@ func (o CallOptions) request(ctx context.Context, target, topic string, body []b
 	return r.within(max(0, deadline) + time.Second)
 }
 
+// sendCall returns no connection after a refusal, because the call has certainly not started.
+func (c *Client) sendCall(ctx context.Context, r request) (*conn, error) {
+	conn, err := c.sendPooled(ctx, r)
+	if statusOf(err) == 0 {
+		return conn, err
+	}
+	c.recycle(conn)
+	return nil, c.explainVersion(ctx, err)
+}
+
 // readResult returns nil for the summary, which follows the last outcome.
 func readResult(conn *conn) (*Result, error) {
 	line, err := readDocument(conn, func(l *callLine) bool {
@@ -205,7 +215,7 @@ func (o CallOptions) explain(
 	if o.Key == "" && errors.As(err, &code) && (code == "lock-free" || code == ErrNoCoordinator) {
 		return &CallError{Result{Outcome: NotDone, Reason: string(code)}, topic, err}
 	}
-	if conn == nil || !conn.isSent || statusOf(err) != 0 {
+	if conn == nil || !conn.isSent {
 		return err
 	}
 	reason := "agent-gone"

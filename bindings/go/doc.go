@@ -1,5 +1,5 @@
 // Package muster is a client of the local Muster agent: membership, events, apps and services,
-// calls, ledgers, locks and shards. It requires Linux, and an agent of release 0.3 or later.
+// calls, ledgers, locks and shards. It requires Linux, and an agent of release 0.7 or later.
 //
 // # Contexts
 //

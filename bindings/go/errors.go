@@ -17,7 +17,8 @@ var (
 	ErrDisconnected = errors.New("lost the connection to the agent")
 	// ErrSilent means that the agent did not respond in time. The request may still take effect.
 	ErrSilent = errors.New("no response from the agent")
-	// ErrProtocol means that the response is not one that this package understands.
+	// ErrProtocol means that the response is not one that this package understands, or that the
+	// agent is too old for the request.
 	ErrProtocol = errors.New("unexpected response from the agent")
 	// ErrClock means that the agent's CLOCK_BOOTTIME is not that of this process.
 	ErrClock = errors.New("cannot use the agent's clock")

@@ -175,6 +175,24 @@ func TestAnotherServerIsAProtocolError(t *testing.T) {
 	}
 }
 
+func TestOnlyAnAgentThatIsTooOldIsBlamedForARefusal(t *testing.T) {
+	for version, wanted := range map[string]error{
+		"0.6.1": ErrProtocol, "0.7.0": ErrInvalid, "0.10.0": ErrInvalid, "1.0.0": ErrInvalid,
+	} {
+		ctx, client := fakeAgent(t, func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == "/v1/status" {
+				fmt.Fprintf(w, `{"version":%q}`, version)
+				return
+			}
+			reject(w, http.StatusBadRequest, string(ErrInvalid))
+		})
+		_, err := client.Call(ctx, "n1", "job", nil, nil)
+		if !errors.Is(err, wanted) || errors.Is(err, ErrOutcomeUnknown) {
+			t.Errorf("with version %s, got %v", version, err)
+		}
+	}
+}
+
 func TestAStaleReleaseDoesNotKeepTheOthersOwned(t *testing.T) {
 	released := make(chan int, 3)
 	ctx, client := fakeAgent(t, func(w http.ResponseWriter, r *http.Request) {

@@ -117,9 +117,9 @@ func (l *lease) resume(prepare func(request) request) error {
 	return conn.send(l.ctx, prepare(r))
 }
 
-func (l *lease) renew(until float64, leaseMs, graceMs uint64, secret string) {
+func (l *lease) renew(until float64, graceMs uint64, secret string) error {
 	if graceMs == 0 {
-		graceMs = leaseMs / 3 // Agents of release 0.3 name no grace.
+		return unexpected(l.client.socket, "a renewal has no grace")
 	}
 	if l.until = until; secret != "" {
 		l.secret = secret
@@ -127,6 +127,7 @@ func (l *lease) renew(until float64, leaseMs, graceMs uint64, secret string) {
 	l.expiry.Store(int64(fromSeconds(until)))
 	l.stopAt.Store(int64(fromSeconds(until) - time.Duration(graceMs)*time.Millisecond))
 	l.dueAt.Store(int64(bootTime() + min(renewalDue, l.left()/4)))
+	return nil
 }
 
 // left returns the time until the work must stop, unless the lease is renewed.

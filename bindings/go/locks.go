@@ -114,7 +114,9 @@ func (l *Lock) awaitGrant(timeout time.Duration) (holder string, err error) {
 		case line.State != "waiting":
 			l.lease.conn.setTimeout(0)
 			l.token = line.Token
-			l.apply(line)
+			if err := l.apply(line); err != nil {
+				return holder, l.lease.client.explainVersion(l.lease.ctx, err)
+			}
 			return holder, l.Err()
 		case line.Holder != "":
 			holder = ", which is held on " + line.Holder
@@ -188,10 +190,12 @@ func (l *Lock) Close() error {
 	return nil
 }
 
-func (l *Lock) apply(line *lockLine) {
+func (l *Lock) apply(line *lockLine) error {
 	switch line.State {
 	case "held":
-		l.lease.renew(line.Until, line.LeaseMs, line.GraceMs, line.Secret)
+		if err := l.lease.renew(line.Until, line.GraceMs, line.Secret); err != nil {
+			return err
+		}
 		l.isPaused.Store(line.Reason == "paused")
 		if line.Reason == "moving" {
 			// The lease is still renewed while the work stops. The coordinator limits that time.
@@ -200,17 +204,20 @@ func (l *Lock) apply(line *lockLine) {
 	case "lost", "refused":
 		l.lease.lose(&LostError{line.Reason, line.Detail})
 	}
+	return nil
 }
 
 func (l *Lock) readRenewals() {
 	defer l.running.Done()
 	for l.lease.ctx.Err() == nil {
 		line, err := readLease(l.lease, (*lockLine).isKnown, func(r request) request { return r })
+		if err == nil {
+			err = l.apply(line)
+		}
 		if err != nil {
 			l.lease.lose(&LostError{"agent-gone", err.Error()})
 			return
 		}
-		l.apply(line)
 	}
 }
 

@@ -81,9 +81,11 @@ func (s *session) sendReleases(releases []failedShard) error {
 		}
 	}
 	for batch := range slices.Chunk(failed, maxFailures) {
-		// An agent of release 0.3 accepts only a plain release.
-		if s.post("fail", failedShards{batch}) != nil {
+		if err := s.post("fail", failedShards{batch}); statusOf(err) == http.StatusConflict {
+			// Some are already released, and sendPlain finds the others.
 			plain = append(plain, batch...)
+		} else if err != nil {
+			return err
 		}
 	}
 	if err := s.sendPlain(plain); err != nil {

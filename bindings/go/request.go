@@ -29,6 +29,8 @@ type request struct {
 	body    []byte
 	// isChunked leaves the body open, for the answers of an inbox.
 	isChunked bool
+	// isRaw means that a refusal is returned as it is, without a check of the agent's version.
+	isRaw bool
 	// accept is the media type that a successful response must have, if any.
 	accept string
 	// timeout is zero for no limit.
@@ -156,7 +158,7 @@ func (c *Client) Request(
 		return nil, invalid("%q %q with the content type %q is not a request: pass a method, and "+
 			"a percent-encoded path that starts with /", method, target, contentType)
 	}
-	r := request{method: method, target: target, body: body, timeout: requestTimeout}
+	r := request{method: method, target: target, body: body, timeout: requestTimeout, isRaw: true}
 	if contentType != "" {
 		r = r.withBody(contentType, body)
 	}
@@ -181,6 +183,9 @@ func onlyGraphic(text string) string {
 func (c *Client) exchange(ctx context.Context, r request) (*Response, error) {
 	conn, err := c.sendPooled(ctx, r)
 	defer c.recycle(conn)
+	if err != nil && !r.isRaw {
+		err = c.explainVersion(ctx, err)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -206,7 +211,7 @@ func fetch[T any](ctx context.Context, c *Client, r request) (*T, error) {
 	}
 	document := new(T)
 	if err := json.Unmarshal(response.Body, document); err != nil {
-		return nil, unexpected(c.socket, err)
+		return nil, c.explainVersion(ctx, unexpected(c.socket, err))
 	}
 	return document, nil
 }
@@ -229,7 +234,7 @@ func (c *Client) tryOpenStream(ctx context.Context, r request) (_ *conn, err err
 	}
 	if err := conn.send(ctx, r); err != nil {
 		conn.close()
-		return nil, err
+		return nil, c.explainVersion(ctx, err)
 	}
 	conn.setTimeout(0)
 	return conn, nil

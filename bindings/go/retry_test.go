@@ -32,7 +32,7 @@ func TestALockResumesAfterTransientErrors(t *testing.T) {
 		switch n := int(requests.Add(1)) - 1; {
 		case n == 0:
 			w.Header().Set("Content-Type", typeLines)
-			fmt.Fprintln(w, `{"state":"held","until":1e9,"secret":"s"}`)
+			fmt.Fprintln(w, `{"state":"held","until":1e9,"grace_ms":1000,"secret":"s"}`)
 		case n <= len(statuses):
 			reject(w, statuses[n-1], "added-later")
 		default:
@@ -90,7 +90,7 @@ func TestARequestThatCouldNotBeWrittenIsRepeated(t *testing.T) {
 func TestACheckAfterAPauseFindsTheUnreadRenewal(t *testing.T) {
 	// With one CPU, the reader runs only if the check waits for it.
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-	const held = `{"state":"held","until":1e9}` + "\n"
+	const held = `{"state":"held","until":1e9,"grace_ms":1000}` + "\n"
 	agents := make(chan io.WriteCloser, 1)
 	ctx, client := fakeAgent(t, func(w http.ResponseWriter, _ *http.Request) {
 		agent, _, _ := w.(http.Hijacker).Hijack()

@@ -155,7 +155,7 @@ func (s *session) readLines() {
 	for err == nil && s.lease.ctx.Err() == nil {
 		var line *shardLine
 		if line, err = readLease(s.lease, (*shardLine).isKnown, s.withOwned); err == nil {
-			err = s.apply(line)
+			err = s.worker.client.explainVersion(s.lease.ctx, s.apply(line))
 		}
 	}
 	if s.lease.ctx.Err() != nil {
@@ -196,7 +196,9 @@ func (s *session) apply(line *shardLine) error {
 	case "waiting":
 		s.log.Info("muster: waiting for shards", "reason", line.Reason, "detail", line.Detail)
 	case "acquired", "renewed":
-		s.lease.renew(line.Until, line.LeaseMs, line.GraceMs, line.Secret)
+		if err := s.lease.renew(line.Until, line.GraceMs, line.Secret); err != nil {
+			return err
+		}
 		s.grace = time.Duration(s.lease.expiry.Load() - s.lease.stopAt.Load())
 		for _, grant := range line.Shards {
 			s.onGranted(grant)

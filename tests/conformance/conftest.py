@@ -110,8 +110,8 @@ def drive(driver_command):
 def proxy():
     proxies = []
 
-    def start(agent, is_newer=False):
-        proxies.append(Proxy(agent, is_newer))
+    def start(agent, release=None):
+        proxies.append(Proxy(agent, release))
         app_user.admit(proxies[-1].socket)
         return proxies[-1]
 

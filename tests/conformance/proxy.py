@@ -1,55 +1,18 @@
-"""A proxy for an agent's socket. It can cut connections, and make the agent look like one of a later release."""
+"""A proxy for an agent's socket. It can cut connections, and make the agent look like one of another release."""
 
 import contextlib
 import json
 import socket
 import threading
+from functools import partial
 
-#: Added to instances and to the tokens of locks. The sums do not fit a floating-point number.
-LARGE = 2**62 + 1
-
-NEW_FIELD = {"added_later": {"list": [1, 2.5, None, "\"}"], "large": 2**64 - 1}}
-
-
-def newer_member(member):
-    return member | NEW_FIELD | {"instance": member["instance"] + LARGE, "state": "hibernating"}
-
-
-def newer_document(document):
-    document = document | NEW_FIELD
-    if isinstance(document.get("members"), list):
-        document["members"] = [newer_member(member) for member in document["members"]]
-    if isinstance(document.get("member"), dict):
-        document["member"] = newer_member(document["member"])
-    if "endpoints" in document:
-        document["endpoints"] = [endpoint | NEW_FIELD for endpoint in document["endpoints"]]
-    if document.get("state") == "held":
-        document["token"] += LARGE
-    return document
-
-
-def encode(document):
-    return json.dumps(document, separators=(",", ":"), ensure_ascii=False).encode()
-
-
-def newer_line(line):
-    """Rewrites one line of a stream of JSON lines or of events."""
-    if line.startswith(b"{"):
-        document = json.loads(line)
-        is_lease = document.get("state") in ("waiting", "held", "joined", "acquired", "renewed")
-        return encode(newer_document(document)) + b"\n" + b'{"state":"added-later"}\n' * is_lease
-    line = line.replace(b"member-updated", b"member-teleported")
-    if line.startswith(b"data: "):
-        return b"added-later: 1\ndata: " + encode(newer_document(json.loads(line[6:]))) + b"\n"
-    return line
+from releases import encode
 
 
 class Proxy:
-    def __init__(self, agent, is_newer):
-        self.socket, self.target, self.is_newer = f"{agent.socket}.proxy", agent.socket, is_newer
+    def __init__(self, agent, release):
+        self.socket, self.target, self.release = f"{agent.socket}.proxy", agent.socket, release
         self.is_open, self.connections, self.sent = True, [], {}
-        #: Requests with this text in their path get `no-such-route`, as from an earlier release.
-        self.unknown_route = None
         self.listener = socket.socket(socket.AF_UNIX)
         self.listener.bind(self.socket)
         self.listener.listen()
@@ -84,12 +47,13 @@ class Proxy:
                     agent.close()
                     continue
                 self.connections += [client, agent]
-                for ends in (self.record, client, agent), (rewrite if self.is_newer else copy, agent, client):
+                respond = partial(rewrite, self.release) if self.release else copy
+                for ends in (self.record, client, agent), (respond, agent, client):
                     threading.Thread(target=self.forward, args=ends, daemon=True).start()
 
     def record(self, client, agent):
         while data := client.recv(65536):
-            agent.sendall(data.replace(self.unknown_route, b"/added-later") if self.unknown_route else data)
+            agent.sendall(data)
             self.sent[client] = self.sent.get(client, b"") + data
 
     def forward(self, method, source, target):
@@ -110,7 +74,7 @@ def copy(source, target):
         target.sendall(data)
 
 
-def rewrite(source, target):
+def rewrite(release, source, target):
     with source.makefile("rb") as reader:
 
         def read_line():
@@ -119,19 +83,19 @@ def rewrite(source, target):
             return line
 
         while True:
-            head = [*iter(read_line, b"\r\n"), b"muster-added-later: 1\r\n"]
+            head = release.head([*iter(read_line, b"\r\n")])
             length = next((line for line in head if line.startswith(b"content-length")), None)
             if length is not None:
                 body = reader.read(int(length.split()[1]))
                 if body.startswith(b"{"):
-                    body = encode(newer_document(json.loads(body)))
+                    body = encode(release.document(json.loads(body)))
                 head[head.index(length)] = b"content-length: %d\r\n" % len(body)
                 target.sendall(b"".join([*head, b"\r\n", body]))
                 continue
             target.sendall(b"".join([*head, b"\r\n"]))
             while b"transfer-encoding: chunked\r\n" in head:
                 chunk = reader.read(int(read_line(), 16) + 2)[:-2]
-                chunk = b"".join(map(newer_line, chunk.splitlines(keepends=True)))
+                chunk = b"".join(map(release.line, chunk.splitlines(keepends=True)))
                 target.sendall(b"%x\r\n%s\r\n" % (len(chunk), chunk))
                 if not chunk:
                     break

@@ -93,12 +93,9 @@ def check(web):
     return web.ask("check", "valid", "error")
 
 
-@pytest.mark.parametrize("unknown_route", [None, b"/quorum"], ids=["current", "earlier"])
-def test_the_check_of_an_app_fails_while_the_quorum_is_lost(cluster, drive, proxy, unknown_route):
+def test_the_check_of_an_app_fails_while_the_quorum_is_lost(cluster, drive):
     n1, n2 = cluster(2, SHORT_TIMEOUTS)
-    path = proxy(n2)
-    path.unknown_route = unknown_route
-    web = attach(drive, path)
+    web = attach(drive, n2)
     assert check(web) == []
     with n1.paused():
         assert eventually(lambda: check(web)) == ["no-coordinator"]

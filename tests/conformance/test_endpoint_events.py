@@ -1,5 +1,6 @@
 import json
 
+from releases import NEWER
 from testbed.loopback import SHORT_TIMEOUTS
 from testbed.wait import eventually
 
@@ -72,7 +73,7 @@ def test_a_newcomer_learns_the_peers_that_are_already_there(cluster, drive, prox
     n2.api.request("PUT", "/v1/apps/b/drain")
     await_endpoints(n1, "worker", 2)
     eventually(lambda: len(n1.api.get("/v1/services/worker")["endpoints"]) == 1)
-    watcher = watch(drive, proxy(n1, is_newer=True), "worker")
+    watcher = watch(drive, proxy(n1, NEWER), "worker")
     assert sorted(watcher.printed("run worker n2")) == [["a", "listed"], ["b", "unlisted"]]
     assert not watcher.printed("run web")
     first.kill()

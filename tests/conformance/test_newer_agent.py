@@ -1,11 +1,11 @@
 """A later release adds fields, states, lines and events, and its numbers may use all 64 bits."""
 
-from proxy import LARGE
+from releases import LARGE, NEWER
 
 
 def test_members_and_events(cluster, drive, proxy):
     [n1] = cluster(1)
-    newer, instance = proxy(n1, is_newer=True), n1.instance() + LARGE
+    newer, instance = proxy(n1, NEWER), n1.instance() + LARGE
     assert drive(newer, "members").output() == [f"member n1 {instance} hibernating"]
     watcher = drive(newer, "watch")
     watcher.expect("ready")
@@ -17,7 +17,7 @@ def test_members_and_events(cluster, drive, proxy):
 
 def test_locks_and_shards(cluster, drive, proxy):
     n1, n2 = cluster(2, "--outage-tolerance=5s")
-    newer = proxy(n2, is_newer=True)
+    newer = proxy(n2, NEWER)
     holder, worker = drive(newer, "lock db 2000"), drive(newer, "shards jobs 1")
     [token] = holder.expect("held")
     assert int(token) == n1.api.get("/v1/locks/db")["token"] + LARGE
@@ -33,7 +33,7 @@ def test_locks_and_shards(cluster, drive, proxy):
 
 def test_apps_and_calls(cluster, drive, proxy):
     n1, _ = cluster(2)
-    newer = proxy(n1, is_newer=True)
+    newer = proxy(n1, NEWER)
     web = drive(newer, "attach web 8080")
     web.expect("attached")
     web.ask("write jobs", "written")

@@ -2,7 +2,7 @@ import { performance } from "node:perf_hooks";
 
 import type { AttachedLine, Check, Health } from "./api.js";
 import { checkMilliseconds, route, show } from "./arguments.js";
-import { Broken, Refused, UsageError, VersionMismatch, isProblem, isTransient } from "./errors.js";
+import { Broken, Refused, UsageError, incompatible, isProblem, isTransient } from "./errors.js";
 import { parse, stringify } from "./json.js";
 import * as schema from "./options.js";
 import { type Agent, JSON_BODY } from "./transport/agent.js";
@@ -43,7 +43,7 @@ export type AppState = "attached" | "ledger-closed" | "reattaching" | "detached"
 const handles = new Map<App, string>();
 
 /** The latest ID of each app. It outlives the handle, whose name may pass to another process. */
-const ids = new Map<string, string | undefined>();
+const ids = new Map<string, string>();
 
 function keyOf(socket: string, name: string): string {
   return `${socket}\0${name}`;
@@ -61,7 +61,6 @@ export function ownerHeaders(socket: string, name: string): string {
   return env.MUSTER_LOCK_APP === name ? idHeader(env.MUSTER_LOCK_APP_ID) : "";
 }
 
-/** Agents before release 0.6 assign no ID. */
 function idHeader(id: string | undefined): string {
   return id ? `muster-app-id: ${id.replace(/[^!-~]/g, "")}\r\n` : "";
 }
@@ -90,9 +89,7 @@ export class App implements AsyncDisposable {
   private constructor(agent: Agent, readonly name: string, options: AttachOptions) {
     this.#agent = agent;
     this.#path = route`/v1/apps/${name}`;
-    // Agents of release 0.7 and earlier require the port.
-    const port = options.port ?? (options.service === undefined ? undefined : 0);
-    this.#options = port === options.port ? options : { ...options, port };
+    this.#options = options;
   }
 
   /** @internal */
@@ -169,10 +166,12 @@ export class App implements AsyncDisposable {
     schema.check(options, schema.REQUEST);
     const end = performance.now() + checkMilliseconds("timeoutMs", options.timeoutMs ?? TIMEOUT_MS);
     const leftMs = () => Math.max(0, end - performance.now());
+    const path = `${this.#path}/quorum`;
     for (;;) {
       if (this.attachment === undefined) this.check();
       try {
-        await this.#askQuorum({ signal: options.signal, timeoutMs: leftMs() });
+        const request = { method: "GET", path, headers: idHeader(this.#id) };
+        await this.#agent.send(request, { signal: options.signal, timeoutMs: leftMs() });
         return;
       } catch (error) {
         const isRestart = error instanceof Refused ? error.code === "stopping" : isTransient(error);
@@ -240,21 +239,6 @@ export class App implements AsyncDisposable {
     return this.close();
   }
 
-  async #askQuorum(options: RequestOptions): Promise<void> {
-    try {
-      const request = { method: "GET", path: `${this.#path}/quorum`, headers: idHeader(this.#id) };
-      await this.#agent.send(request, options);
-    } catch (error) {
-      if (!(error instanceof VersionMismatch)) throw error;
-      // The agent is of release 0.5 or earlier.
-      this.check();
-      await this.#agent.send({ method: "GET", path: "/readyz" }, options).catch((why: unknown) => {
-        if (!(why instanceof Refused) || why.status !== 503) throw why;
-        throw new Refused("no-coordinator", 503, "it is not ready; check `muster status`");
-      });
-    }
-  }
-
   #connect(): Exchange {
     const { port, service, address, tags, meta, check, checks } = this.#options;
     const body = stringify({ port, service, address, tags, meta, check, checks });
@@ -275,10 +259,7 @@ export class App implements AsyncDisposable {
     if (line.state === "down") {
       this.#end(new Broken(`the agent reported it as ${line.ended ?? "down"}`));
     } else if (line.state === "up") {
-      const isFirst = this.#attachment === undefined;
-      if (isFirst && this.#options.port !== undefined && line.service === undefined) {
-        throw new VersionMismatch("it does not support services");
-      }
+      if (!this.#id) throw incompatible("the app has no ID");
       this.#state = line.ledger_closed ? "ledger-closed" : "attached";
       this.#attachment = line.attachment;
       this.#resume = line.resume?.replace(/[^!-~]/g, "") ?? "new";

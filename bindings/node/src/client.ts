@@ -7,7 +7,7 @@ import { type Bytes, checkBody, checkMilliseconds, query, route, show } from "./
 import { type CallOptions, type Called, callAll, callOne } from "./calls/caller.js";
 import type { Handler } from "./calls/consumer.js";
 import { Inbox, type InboxOptions } from "./calls/inbox.js";
-import { UsageError, VersionMismatch, isProblem } from "./errors.js";
+import { UsageError, incompatible, isProblem } from "./errors.js";
 import { Events, type ServiceEvents, type WatchOptions } from "./events.js";
 import { parse, stringify } from "./json.js";
 import { Lock, type LockOptions } from "./leases/lock.js";
@@ -526,7 +526,7 @@ export class Client {
     if (selector === "") throw new UsageError("no shard is named: pass its number, or `{ key }`");
     const path = route`/v1/shards/${group}` + selector;
     const table = await this.#agent.get<api.ShardTable>(path, options, CLUSTER_TIMEOUT_MS);
-    if (!table.shards[0]) throw new VersionMismatch("it did not return the shard");
+    if (!table.shards[0]) throw incompatible("it did not return the shard");
     return table.shards[0];
   }
 

@@ -43,10 +43,15 @@ export class NotMuster extends MusterError {
 
 /** The agent is older or newer than this package, and lacks or has changed a feature. */
 export class VersionMismatch extends MusterError {
-  constructor(why: string) {
-    const next = "upgrade the older of the two; `muster status` shows the agent's version";
-    super("version-mismatch", `the agent is incompatible with this package (${why}): ${next}`);
+  constructor(message: string) {
+    super("version-mismatch", message);
   }
+}
+
+/** The error for an agent that lacks or has changed something, whatever its version. */
+export function incompatible(why: string): VersionMismatch {
+  const next = "upgrade the older of the two; `muster status` shows the agent's version";
+  return new VersionMismatch(`the agent is incompatible with this package (${why}): ${next}`);
 }
 
 /** The connection closed before the response was complete, or an app is not attached. */

@@ -3,7 +3,7 @@
 import { randomUUID } from "node:crypto";
 
 import { IDENTIFIERS } from "./api.js";
-import { VersionMismatch } from "./errors.js";
+import { incompatible } from "./errors.js";
 
 type Fields = Record<string, unknown>;
 
@@ -22,7 +22,7 @@ export function parse(text: string): object {
     // Reported below.
   }
   if (typeof document !== "object" || document === null) {
-    throw new VersionMismatch(`cannot parse ${JSON.stringify(text.slice(0, 200))}`);
+    throw incompatible(`cannot parse ${JSON.stringify(text.slice(0, 200))}`);
   }
   if (convert(document as Fields, document as Fields)) return document;
   const again = JSON.parse(text) as Fields;

@@ -193,6 +193,19 @@ test("errors name the cause", async (context) => {
   await assert.rejects(silent.watch({ timeoutMs: 20 }), muster.Silent);
 });
 
+test("only an agent that is too old is blamed for a refusal", async (context) => {
+  const refusal = 'HTTP/1.1 400 No\r\n\r\n{"type":"urn:muster:problem:invalid-request"}';
+  for (const version of ["0.6.1", "0.7.0", "0.10.0", "1.0.0"]) {
+    const mock = await startMock(context, (connection, request) => {
+      const status = `${JSON_HEAD}\r\n${JSON.stringify({ version })}`;
+      connection.end(request.startsWith("GET /v1/status") ? status : refusal);
+    });
+    const code = version === "0.6.1" ? "version-mismatch" : "invalid-request";
+    await assert.rejects(mock.call("n1", "job"), { code });
+    await assert.rejects(mock.watch(), { code });
+  }
+});
+
 test("a response may arrive byte by byte, after the agent was too busy", async (context) => {
   const busy = 'HTTP/1.1 503 Busy\r\n\r\n{"type":"urn:muster:problem:too-many-connections"}';
   const response = `${JSON_HEAD}transfer-encoding: chunked\r\n\r\na\r\n{"a":"ü"}\r\n0\r\n\r\n`;

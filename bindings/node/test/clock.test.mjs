@@ -69,7 +69,7 @@ test("a lock is refused if the agent has another clock", async (context) => {
   for (const skew of [-5, 5]) {
     const client = await startMock(context, (connection) => {
       const now = system.uptime() + skew;
-      const held = { state: "held", token: 1, until: now + 60, lease_ms: 60_000 };
+      const held = { state: "held", token: 1, until: now + 60, grace_ms: 20_000 };
       connection.write(`${STREAM}muster-clock: ${now}\r\n\r\n${chunk(held)}`);
     });
     await assert.rejects(client.lock("a"), SystemFailed);

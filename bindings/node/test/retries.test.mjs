@@ -20,7 +20,7 @@ test("every failure to connect is retried, except a denial on the first attempt"
 });
 
 test("a waiter and a holder outlast 408, 503 and 504", async (context) => {
-  const held = { state: "held", token: 1, until: system.uptime() + 600, lease_ms: 9, secret: "s" };
+  const held = { state: "held", token: 1, until: system.uptime() + 600, grace_ms: 3, secret: "s" };
   const errors = ["HTTP/1.1 408 No\r\n\r\n", refusal(503, "stuck"), refusal(504, "unanswered")];
   const responses = [...errors, `${STREAM}\r\n${chunk(held)}`, ...errors];
   let isResumed = false;

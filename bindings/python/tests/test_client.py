@@ -180,13 +180,14 @@ class Peer(threading.Thread):
         self.start()
 
     def run(self) -> None:
-        for answer in self.answers:
-            connection = self.listener.accept()[0]
-            with connection, contextlib.suppress(OSError):  # A client that only looks for the agent disconnects.
-                connection.recv(1000)
-                connection.sendall(answer)
-                if answer == b"":
-                    connection.recv(1)
+        with self.listener:
+            for answer in self.answers:
+                connection = self.listener.accept()[0]
+                with connection, contextlib.suppress(OSError):  # A client that only looks for the agent disconnects.
+                    connection.recv(1000)
+                    connection.sendall(answer)
+                    if answer == b"":
+                        connection.recv(1)
 
 
 HTML = b"HTTP/1.1 200 OK\r\ncontent-type: text/html\r\n\r\n<html>"
@@ -215,6 +216,14 @@ def test_bad_responses_raise_specific_errors(tmp_path: Path, answer: bytes, erro
     client = muster.Client(path)
     with pytest.raises(error):
         client.members(timeout=0.5)
+
+
+@pytest.mark.parametrize("is_blocking", [True, False], ids=["blocking", "asyncio"])
+def test_the_error_names_the_version_of_an_old_agent(tmp_path: Path, is_blocking: bool) -> None:
+    path, status = tmp_path / "x.sock", b'HTTP/1.1 200 OK\r\ncontent-type: application/json\r\n\r\n{"version":"0.1.0"}'
+    Peer(path, b"x", UNKNOWN, status)
+    with pytest.raises(muster.VersionMismatch, match="runs version 0.1.0, but this library needs 0.7 or later"):
+        _ = muster.Client(path).locks() if is_blocking else asyncio.run(muster.aio.Client(path).locks())
 
 
 def test_an_agent_that_is_too_old_for_locks(tmp_path: Path) -> None:

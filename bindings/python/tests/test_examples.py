@@ -69,7 +69,7 @@ def test_lock(sidecar: Any, programs: Programs, language: str) -> None:
     holder, output = programs.start(*sample_of(language, "lock"), "a", sidecar.socket)
     line, token = output.wait_for("held"), client.held_lock("a").token
     assert str(token) in line
-    client.take_lock("a")
+    client.revoke_lock("a")
     output.wait_for("taken-away")
     holder.terminate()
     with client.lock("a", timeout=20) as lock:

@@ -217,10 +217,10 @@ def test_a_revoked_lock_is_not_free_until_its_holder_releases_it(sidecar: Any) -
     client = sidecar.client()
     with client.watch(since=client.members().cursor, types="lock-held,lock-free") as events:
         with client.lock("a") as lock:
-            assert refusal(lambda: client.take_lock("a", lock.token + 1)) == "stale-token"
+            assert refusal(lambda: client.revoke_lock("a", lock.token + 1)) == "stale-token"
             client.publish_lock("a", lock.token, "elsewhere")
             assert client.held_lock("a").value == "elsewhere"
-            client.take_lock("a", lock.token)
+            client.revoke_lock("a", lock.token)
             assert lock.lost.wait(20) and lock.reason == "taken-away"
             assert refusal(lambda: client.lock("a", timeout=0)) == "lock-held"
         assert refusal(lambda: client.publish_lock("a", lock.token, "")) == "stale-token"
@@ -240,7 +240,7 @@ def test_the_response_of_a_lost_lock_ends_with_the_lease(sidecar: Any) -> None:
         received = program.recv(4096)
         while b'"held"' not in received:
             received += program.recv(4096)
-        sidecar.client().take_lock("a")
+        sidecar.client().revoke_lock("a")
         late = now() + 20
         while not received.endswith(b"\r\n0\r\n\r\n"):
             assert now() < late, "the response did not end"
@@ -338,7 +338,7 @@ def test_a_cancelled_task_releases_its_lock(sidecar: Any) -> None:
                 pass
         await client.publish_lock("a", held[1].token, "here")
         assert [one.value for one in await client.locks()] == ["here"]
-        await client.take_lock("a", held[1].token)
+        await client.revoke_lock("a", held[1].token)
         await third
 
     asyncio.run(asyncio.wait_for(main(), 60))

@@ -208,7 +208,7 @@ try {
 } catch (error) {
   if (error instanceof MusterError) {
     console.error(error.message);
-    print("error", error.code);
+    print("error", error.code === "version-mismatch" ? error.message : error.code);
     process.exit(1);
   }
   hasCrashed = error === crash;

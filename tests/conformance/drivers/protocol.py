@@ -18,6 +18,8 @@ def say(*words: object) -> None:
 def code_of(error: muster.MusterError) -> str:
     if isinstance(error, muster.Refused):
         return str(error.problem)
+    if isinstance(error, muster.VersionMismatch):
+        return str(error)
     return "no-agent" if isinstance(error, muster.NoAgent) else type(error).__name__
 
 

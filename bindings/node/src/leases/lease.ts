@@ -2,7 +2,7 @@ import { performance } from "node:perf_hooks";
 
 import type { LockLine, ShardLine } from "../api.js";
 import { query } from "../arguments.js";
-import { Broken, Refused, VersionMismatch, isTransient } from "../errors.js";
+import { Broken, Refused, incompatible, isTransient } from "../errors.js";
 import { parse } from "../json.js";
 import { type Agent, JSON_BODY } from "../transport/agent.js";
 import type { Exchange, Request } from "../transport/exchange.js";
@@ -179,13 +179,12 @@ export class Lease<Line extends LockLine | ShardLine> {
     }
   }
 
-  #renew({ until, lease_ms, grace_ms, secret }: Line): void {
-    if (typeof until !== "number" || typeof lease_ms !== "number") {
-      throw new VersionMismatch("a renewal has no expiry time");
+  #renew({ until, grace_ms, secret }: Line): void {
+    if (typeof until !== "number" || typeof grace_ms !== "number") {
+      throw incompatible("a renewal has no expiry time or grace");
     }
     this.#until = until;
-    // Agents before release 0.4 name no grace.
-    this.graceMs = grace_ms ?? lease_ms / 3;
+    this.graceMs = grace_ms;
     this.#secret = secret ?? this.#secret;
     if (this.#tick) return;
     this.#tickedAt = performance.now();

@@ -2,7 +2,7 @@ import { performance } from "node:perf_hooks";
 
 import type { Failure, LockLine } from "../api.js";
 import { type Bytes, checkBody, checkMilliseconds, query, route } from "../arguments.js";
-import { UsageError, VersionMismatch, describe, isCancellation, isTransient } from "../errors.js";
+import { UsageError, describe, incompatible, isCancellation, isTransient } from "../errors.js";
 import { stringify } from "../json.js";
 import * as schema from "../options.js";
 import { type Agent, JSON_BODY } from "../transport/agent.js";
@@ -201,7 +201,7 @@ export class Lock implements AsyncDisposable {
 
   #onLine(line: LockLine): void {
     if (line.state !== "held") return;
-    if (typeof line.token !== "bigint") throw new VersionMismatch("a lock has no token");
+    if (typeof line.token !== "bigint") throw incompatible("a lock has no token");
     this.#token ??= line.token;
     this.#acquired.resolve(true);
     this.#isPaused = line.reason === "paused";

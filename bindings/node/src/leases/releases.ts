@@ -86,11 +86,6 @@ export class Releases {
       return true;
     } catch (error) {
       if (error instanceof Refused && error.status === 400) this.sender.onError(error);
-      if (batch.action === "fail") {
-        // An agent before release 0.4 accepts only a plain release.
-        batch.action = "release";
-        batch.shards = batch.shards.map(({ shard, token }) => ({ shard, token }));
-      }
       // With 409, the worker no longer owns the shards.
       return error instanceof Refused && error.status === 409;
     }

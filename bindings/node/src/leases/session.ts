@@ -3,7 +3,7 @@ import { performance } from "node:perf_hooks";
 import type { Failure, Offered, ShardLine, ShardToken } from "../api.js";
 import type { Admission, Call, Handler } from "../calls/consumer.js";
 import { Inbox } from "../calls/inbox.js";
-import { VersionMismatch, describe } from "../errors.js";
+import { describe, incompatible } from "../errors.js";
 import { stringify } from "../json.js";
 import type { Agent } from "../transport/agent.js";
 import { Backoff, Deferred, pause } from "../waiting.js";
@@ -130,7 +130,7 @@ export class Session {
   }
 
   #acquire({ shard: number, token }: ShardToken): void {
-    if (typeof token !== "bigint") throw new VersionMismatch("a shard has no token");
+    if (typeof token !== "bigint") throw incompatible("a shard has no token");
     if (this.#granted.get(number) === token) return;
     this.#granted.set(number, token);
     stopAll(this.#slots.get(number), "revoked");

@@ -7,11 +7,14 @@ import { Clock } from "./clock.js";
 import { Pool } from "./connection.js";
 import { Exchange, type Request } from "./exchange.js";
 import { RESPONSE_BYTES, type Head, utf8 } from "./response.js";
+import { oldAgentError } from "./version.js";
 
 export const JSON_BODY = "content-type: application/json\r\n";
 export const JSON_LINES = "application/x-ndjson";
 
 const CLOCK_PROBES = 20;
+/** How long asking for the agent's version may delay an error. */
+const VERSION_TIMEOUT_MS = 2000;
 
 /** Receives what no promise can report, such as the failure of a shard's work. */
 export type Log = (message: string, error?: unknown) => void;
@@ -109,6 +112,17 @@ export class Agent {
         throw new SystemFailed(`cannot measure the clock of the agent at ${this.socket}: ${next}`);
       }
       await this.send({ method: "POST", path, time: this.clock.read() }, options);
+    }
+  }
+
+  /** Returns the error, or else one that names the agent's version if that is too old. */
+  async explainVersion(error: Error): Promise<Error> {
+    try {
+      const request = { method: "GET", path: "/v1/status", isRaw: true };
+      const { version } = await this.json<Status>(request, {}, VERSION_TIMEOUT_MS);
+      return oldAgentError(this.socket, version) ?? error;
+    } catch {
+      return error;
     }
   }
 

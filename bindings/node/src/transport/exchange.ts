@@ -2,12 +2,13 @@ import { performance } from "node:perf_hooks";
 
 import type { Problem } from "../api.js";
 import type { Bytes } from "../arguments.js";
-import { Broken, NotMuster, Refused, Silent, VersionMismatch, isProblem } from "../errors.js";
+import { Broken, NotMuster, Refused, Silent, incompatible, isProblem } from "../errors.js";
 import { parse } from "../json.js";
 import { Backoff, RETRY_MS } from "../waiting.js";
 import type { Clock, Reading } from "./clock.js";
 import { Connection, type ConnectionUser, type Pool, connectError, isBusy } from "./connection.js";
 import { Decoder, type Head, type Receiver, utf8 } from "./response.js";
+import { suggestsOldAgent } from "./version.js";
 
 const LONGEST_RETRY_MS = 320;
 
@@ -24,7 +25,7 @@ export interface Request {
   isChunked?: boolean;
   /** The current time, if the request or its response has times of the agent's clock. */
   time?: Reading;
-  /** The program chose the path, so an unknown one does not mean a version mismatch. */
+  /** The program chose the path, so a refusal does not mean a version mismatch. */
   isRaw?: boolean;
   /** How long it is repeated while the agent is busy. By default, until it is closed. */
   retryMs?: number;
@@ -42,6 +43,7 @@ export interface Endpoint {
   readonly socket: string;
   readonly clock: Clock;
   readonly pool: Pool;
+  explainVersion(error: Error): Promise<Error>;
 }
 
 /**
@@ -57,6 +59,8 @@ export class Exchange implements ConnectionUser, Receiver {
   #busy: { error: Error; since: number; backoff: Backoff } | undefined;
   #sentAt = 0;
   #isOver = false;
+  /** Set while the last call to the listener waits for the agent's version. */
+  #isEndDue = false;
 
   constructor(
     private readonly agent: Endpoint,
@@ -104,12 +108,14 @@ export class Exchange implements ConnectionUser, Receiver {
   /** Stops reading and reporting permanently, and leaves the request open. */
   freeze(): void {
     this.#isOver = true;
+    this.#isEndDue = false;
     clearTimeout(this.#retry);
     this.pause();
   }
 
   close(): void {
     this.#isOver = true;
+    this.#isEndDue = false;
     clearTimeout(this.#retry);
     this.#connection?.close();
     this.#connection = undefined;
@@ -216,13 +222,24 @@ export class Exchange implements ConnectionUser, Receiver {
       this.#connection = undefined;
     }
     this.close();
-    this.listener.onEnd(error);
+    this.#end(error);
   }
 
   #fail(error: Error): void {
     if (this.#isOver) return;
     this.freeze();
-    this.listener.onEnd(error);
+    this.#end(error);
+  }
+
+  #end(error: Error | undefined): void {
+    if (!error || this.request.isRaw || !suggestsOldAgent(error)) {
+      this.listener.onEnd(error);
+      return;
+    }
+    this.#isEndDue = true;
+    void this.agent.explainVersion(error).then((explained) => {
+      if (this.#isEndDue) this.listener.onEnd(explained);
+    });
   }
 
   #error(head: Head, body: string): Error {
@@ -243,7 +260,7 @@ export class Exchange implements ConnectionUser, Receiver {
     }
     const code = problem.type.slice(problem.type.lastIndexOf(":") + 1);
     return code === "no-such-route" && !this.request.isRaw
-      ? new VersionMismatch(`it does not support ${this.request.path.replace(/\?.*/, "")}`)
+      ? incompatible(`it does not support ${this.request.path.replace(/\?.*/, "")}`)
       : new Refused(code, head.status, problem.detail ?? code);
   }
 }

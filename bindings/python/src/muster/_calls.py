@@ -401,11 +401,6 @@ class Offers(Generic[OfferT]):
         try:
             line = self.lines.next_now()
         except MusterError as error:
-            if isinstance(error, Refused) and error.problem == "invalid-request" and self._begins_on_delivery:
-                # Agents before 0.3 reject the parameters.
-                self._begins_on_delivery = False
-                self.lines = self._request()
-                return self._take()
             if not (self.is_agreed and is_transient(error)):
                 raise
             # Keep reconnecting, in case the agent restarts.
@@ -453,10 +448,10 @@ class Outcomes(Waking):
     Closing it or dropping the last reference cancels the call wherever it has not started.
     """
 
-    def __init__(self, client: Any, call: _operations.Call, waits: Optional[Waits] = None) -> None:
-        calling = client.start(call) if isinstance(client, Connections) else Calling(client, call)
+    def __init__(self, connections: Connections, call: _operations.Call, waits: Waits) -> None:
+        calling = connections.start(call)
         super().__init__("call", calling)
-        self._waits = waits or Waits()
+        self._waits = waits
         self._calling = weakref.ref(calling)
 
     def close(self) -> None:
@@ -586,11 +581,11 @@ class Inbox(Waking):
         client: Any,
         topic: str,
         timeout: Optional[float],
-        max_concurrent: int = MAX_CONCURRENT,
-        waits: Optional[Waits] = None,
+        max_concurrent: int,
+        waits: Waits,
     ) -> None:
         offers = Offers(client, topic, Call, max_concurrent)
-        self._waits = waits or Waits()
+        self._waits = waits
         super().__init__("inbox", offers)
         self._thread, self._is_waiting = threading.get_ident(), False
         deadline = Deadline(timeout)

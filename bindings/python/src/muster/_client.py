@@ -13,6 +13,7 @@ from . import _lib, _operations, _services, model
 from ._calls import MAX_CONCURRENT, Connections, Inbox, Outcomes, call_one
 from ._live import LiveList, follow_members, follow_service
 from ._locks import Lease, Lock
+from ._membership import JoinRequest
 from ._operations import Operation
 from ._quorum import QuorumCheck
 from ._retries import RETRY_DELAY
@@ -379,12 +380,6 @@ class Client(Closing):
         next waiter acquires it when the holder releases it or the lease expires."""
         self._ask(_operations.revoke_lock(name, token), timeout)
 
-    def take_lock(
-        self, name: str, token: Optional[int] = None, *, timeout: Optional[float] = LONG_TIMEOUT
-    ) -> None:
-        """An alias of ``revoke_lock``. It does not acquire the lock: ``lock`` does that."""
-        self.revoke_lock(name, token, timeout=timeout)
-
     def run_shards(
         self,
         group: str,
@@ -416,11 +411,17 @@ class Client(Closing):
         ``handler(shard, call)`` in a thread, and the result is the answer. If the handler raises,
         the answer has status 1. A shard is not released while one of its handlers is running.
         """
-        path = _operations.join_shards(group, count, worker, grace, release_timeout)
+        request = JoinRequest(
+            group,
+            count=count,
+            worker=worker,
+            grace=grace,
+            release_timeout=release_timeout,
+            progress_timeout=progress_timeout,
+        )
         check = self._waits.checker(indefinite=True)
-        timeouts = release_timeout, progress_timeout
         with contextlib.suppress(Closed):
-            with Worker(self._handle, group, path, work, answers or {}, check, *timeouts) as running:
+            with Worker(self._handle, request, work, answers or {}, check) as running:
                 with self._waits.waking(running.leave):
                     check()
                     running.wait()
@@ -449,9 +450,16 @@ class Client(Closing):
         ...     sorted([started.get(), started.get()])
         [0, 1]
         """
-        path = _operations.join_shards(group, count, worker, grace, release_timeout)
+        request = JoinRequest(
+            group,
+            count=count,
+            worker=worker,
+            grace=grace,
+            release_timeout=release_timeout,
+            progress_timeout=progress_timeout,
+        )
         check = self._waits.checker(indefinite=True)
-        return Worker(self._handle, group, path, work, answers or {}, check, release_timeout, progress_timeout)
+        return Worker(self._handle, request, work, answers or {}, check)
 
     def shard_groups(self, *, timeout: Optional[float] = LONG_TIMEOUT) -> List[model.ShardGroup]:
         """Lists the shard groups, with their totals."""
@@ -587,12 +595,12 @@ class Events(Closing):
         client: Any,
         since: Optional[str],
         types: "Optional[str | Iterable[str]]",
-        waits: Optional[Waits] = None,
+        waits: Waits,
         *,
-        service: "Optional[str | Iterable[str]]" = None,
-        snapshot: bool = False,
+        service: "Optional[str | Iterable[str]]",
+        snapshot: bool,
     ) -> None:
-        self._waits = waits or Waits()
+        self._waits = waits
         if snapshot:
             if since:
                 raise UsageError("a snapshot starts at the present: pass either snapshot or since")
@@ -730,10 +738,10 @@ class App(Closing):
         client: Any,
         app: str,
         timeout: Optional[float],
-        waits: Optional[Waits] = None,
-        body: Optional[str] = None,
+        waits: Waits,
+        body: Optional[str],
     ) -> None:
-        self._waits = waits or Waits()
+        self._waits = waits
         check = self._waits.checker()
         name, millis = _lib.c_string(app), _lib.milliseconds(timeout)
         attach, sent = _lib.lib.muster_client_attach, _lib.c_string(body)

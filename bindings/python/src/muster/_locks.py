@@ -57,8 +57,8 @@ class Lease:
         value: str,
         app: Optional[str],
         waits: Waits,
-        progress_timeout: Optional[float] = None,
-        priority: int = 0,
+        progress_timeout: Optional[float],
+        priority: int,
     ) -> None:
         if type(priority) is not int or not -1000 <= priority <= 1000:
             raise UsageError(f"priority is {priority!r}: pass an integer from -1000 to 1000")

@@ -3,10 +3,11 @@ restarts, joins again after a loss, and delays the shards whose work has ended e
 
 from __future__ import annotations
 
+import math
 from typing import Any, Generator, NamedTuple, Optional
-from urllib.parse import parse_qsl, urlsplit
 
 from . import _lib, model
+from ._locks import progress_milliseconds
 from .errors import UsageError
 
 # None of these waits for the agent, and busy work would be slow to return the GIL.
@@ -52,18 +53,45 @@ class Change(NamedTuple):
     ownership: Optional[Ownership]
 
 
+class JoinRequest:
+    """The validated arguments with which a worker joins its group. Times are in seconds."""
+
+    def __init__(
+        self,
+        group: str,
+        *,
+        count: int,
+        worker: Optional[str],
+        grace: Optional[float],
+        release_timeout: Optional[float],
+        progress_timeout: Optional[float],
+    ) -> None:
+        if not str(count).isdecimal() or int(count) >= 2**32:
+            raise UsageError(f"count is {count}: pass the number of shards, from 1 to 4,096")
+        options = {
+            "WORKER": None if worker is None else _lib.string_of(worker),
+            "GRACE_MS": _milliseconds("grace", grace),
+            "RELEASE_TIMEOUT_MS": _milliseconds("release_timeout", release_timeout),
+            "PROGRESS_TIMEOUT_MS": progress_milliseconds(progress_timeout),
+        }
+        self.group = group
+        #: The arguments of ``muster_client_worker`` that follow the client.
+        self.arguments = _lib.c_name("shard group", group), int(count), _lib.options(options.items())
+
+
+def _milliseconds(name: str, seconds: Optional[float]) -> Optional[int]:
+    if seconds is None:
+        return None
+    if isinstance(seconds, str) or not 0 <= seconds < math.inf:
+        raise UsageError(f"{name} is {seconds!r}: pass a number of seconds, up to 3600")
+    return min(math.ceil(seconds * 1000), 2**63)
+
+
 class Membership:
     """A worker in its group. No method blocks, and only one thread may use it."""
 
-    def __init__(self, client: Any, group: str, path: str, progress_ms: Optional[int]) -> None:
-        query = dict(parse_qsl(urlsplit(path).query, keep_blank_values=True, errors="surrogateescape"))
-        count = query.pop("count")
-        if not count.isdecimal() or int(count) >= 2**32:
-            raise UsageError(f"count is {count}: pass the number of shards, from 1 to 4,096")
-        options = [("WORKER", query.pop("worker", None)), ("PROGRESS_TIMEOUT_MS", progress_ms)]
-        options += [(f"{name.upper()}_MS", min(int(time.removesuffix("ms")), 2**63)) for name, time in query.items()]
-        wanted = _lib.c_name("shard group", group), int(count), _lib.options(options)
-        self._handle = _lib.call_for_handle("muster_worker", _lib.lib.muster_client_worker, client, *wanted)
+    def __init__(self, client: Any, request: JoinRequest) -> None:
+        self._handle = _lib.call_for_handle("muster_worker", _lib.lib.muster_client_worker, client, *request.arguments)
         #: Readable when there may be a change or a notice.
         self.descriptor = int(_lib.lib.muster_worker_fd(self._handle))
         self.has_left = False

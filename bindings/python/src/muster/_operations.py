@@ -147,6 +147,10 @@ def status() -> Operation[Dict[str, Any]]:
     return Operation("GET", "/v1/status", _document)
 
 
+def version() -> Operation[str]:
+    return Operation("GET", "/v1/status", lambda raw: str(raw["version"]))
+
+
 def ring() -> Operation[Dict[str, Any]]:
     return Operation("GET", "/v1/ring", _document)
 
@@ -216,10 +220,6 @@ def set_health(app: str, health: "str | model.Health", note: str, route: str = "
 
 def check_quorum(app: str) -> Operation[None]:
     return Operation("GET", f"/v1/apps/{part(app)}/quorum", _ignore_body)
-
-
-def check_readiness() -> Operation[None]:
-    return Operation("GET", "/readyz", _ignore_body, is_raw=True)
 
 
 def write_ledger(
@@ -316,28 +316,6 @@ def shard(group: str, number: Optional[int], key: Optional[str]) -> Operation[mo
         raise errors.UsageError("pass either the number of a shard or a key")
     query = urlencode({"shard": number} if key is None else {"key": key}, quote_via=quote)
     return Operation("GET", f"{_group(group)}?{query}", model.only_shard_of)
-
-
-def join_shards(
-    group: str,
-    count: int,
-    worker: Optional[str],
-    grace: Optional[float],
-    release_timeout: Optional[float],
-) -> str:
-    """The path of the long-lived request of a worker.
-
-    >>> join_shards("orders", 16, "w1", 30, None)
-    '/v1/shards/orders?count=16&worker=w1&grace=30000ms'
-    """
-    query = [("count", str(count))] + ([] if worker is None else [("worker", worker)])
-    for name, seconds in ("grace", grace), ("release_timeout", release_timeout):
-        if seconds is None:
-            continue
-        if isinstance(seconds, str) or not 0 <= seconds < math.inf:
-            raise errors.UsageError(f"{name} is {seconds!r}: pass a number of seconds, up to 3600")
-        query.append((name, f"{math.ceil(seconds * 1000)}ms"))
-    return f"{_group(group)}?{urlencode(query, quote_via=quote)}"
 
 
 def _group(name: str) -> str:

@@ -8,7 +8,7 @@ from . import _operations
 from ._operations import Operation
 from ._retries import is_transient
 from ._waiting import Deadline
-from .errors import MusterError, Refused, VersionMismatch
+from .errors import MusterError, Refused
 
 
 class Checkable(Protocol):
@@ -23,25 +23,19 @@ class Checkable(Protocol):
 
 
 class QuorumCheck:
-    """Chooses the requests of one check, which passes as soon as one of them succeeds."""
+    """One check, whose request is repeated while the agent restarts."""
 
     def __init__(self, app: Checkable, name: str, timeout: Optional[float]) -> None:
         self._app, self._name = app, name
-        self._is_supported = True
         self.deadline = Deadline(timeout)
 
     def request(self) -> Operation[None]:
-        if self._app.attachment is None or not self._is_supported:
+        if self._app.attachment is None:
             self._app.check()
-        return _operations.check_quorum(self._name) if self._is_supported else _operations.check_readiness()
+        return _operations.check_quorum(self._name)
 
     def fail(self, error: MusterError) -> None:
-        """Raises, unless the agent is restarting or needs the request of release 0.5."""
-        if isinstance(error, VersionMismatch) and self._is_supported:
-            self._is_supported = False
-        elif isinstance(error, Refused) and error.problem != "stopping":
-            if error.http_status == 503 and not self._is_supported:
-                raise Refused(str(error), "no-coordinator", 503) from None
-            raise error
-        elif self.deadline.is_over or not is_transient(error):
+        """Raises, unless the agent is restarting and there is time to wait for it."""
+        is_restart = error.problem == "stopping" if isinstance(error, Refused) else is_transient(error)
+        if not is_restart or self.deadline.is_over:
             raise error

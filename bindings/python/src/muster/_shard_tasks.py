@@ -8,7 +8,7 @@ from types import TracebackType
 from typing import Any, Awaitable, Callable, Coroutine, Mapping, Optional, Set, Type
 
 from . import _lib, _operations
-from ._membership import Ownership
+from ._membership import JoinRequest, Ownership
 from ._shards import BaseWorker, OwnedShard, Slot
 from ._tasks import Call, Lost, any_readable
 from .errors import MusterError, UsageError, WrongUse
@@ -31,18 +31,15 @@ class Worker(BaseWorker[Shard, Call]):
     def __init__(
         self,
         client: Any,
-        group: str,
-        path: str,
+        request: JoinRequest,
         work: Work,
         answers: Mapping[str, Handler],
         check: Callable[[], None],
-        release_timeout: Optional[float] = None,
-        progress_timeout: Optional[float] = None,
     ) -> None:
         for function in work, *answers.values():
             if not callable(function):
                 raise UsageError(f"{function!r} is not callable: pass a coroutine function")
-        super().__init__(client, group, path, answers, Call, progress_timeout)
+        super().__init__(client, request, answers, Call)
         self._work, self._check = work, check
         self._runner: Optional[asyncio.Task[None]] = None
         self._tasks: Set[asyncio.Task[None]] = set()

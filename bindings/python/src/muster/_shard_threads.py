@@ -10,7 +10,7 @@ from typing import Any, Callable, Mapping, Optional
 from . import _lib, _operations
 from ._calls import Call
 from ._locks import Lost
-from ._membership import Ownership
+from ._membership import JoinRequest, Ownership
 from ._shards import BaseWorker, OwnedShard, Slot
 from ._waiting import Closing, Deadline
 from .errors import MusterError, UsageError, WrongUse
@@ -41,13 +41,10 @@ class Worker(BaseWorker[Shard, Call], Closing):
     def __init__(
         self,
         client: Any,
-        group: str,
-        path: str,
+        request: JoinRequest,
         work: Work,
         answers: Mapping[str, Handler],
         check: Callable[[], None],
-        release_timeout: Optional[float] = None,
-        progress_timeout: Optional[float] = None,
     ) -> None:
         for function in work, *answers.values():
             if not callable(function) or inspect.iscoroutinefunction(function):
@@ -56,7 +53,7 @@ class Worker(BaseWorker[Shard, Call], Closing):
                     "coroutine functions"
                 )
         check()
-        super().__init__(client, group, path, answers, Call, progress_timeout)
+        super().__init__(client, request, answers, Call)
         self._work = work
         self._accepted, self._done = threading.Event(), threading.Event()
         self._local = threading.local()

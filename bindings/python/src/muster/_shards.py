@@ -10,8 +10,7 @@ from typing import Any, Callable, Dict, Generic, List, Mapping, Optional, Tuple,
 
 from . import _operations, model
 from ._calls import MAX_CONCURRENT, Offer, Offers
-from ._locks import progress_milliseconds
-from ._membership import Change, Membership, Ownership
+from ._membership import Change, JoinRequest, Membership, Ownership
 from ._operations import failure_answer
 from ._retries import RETRY_DELAY
 from ._waiting import Bell, Deadline
@@ -45,7 +44,7 @@ class OwnedShard:
 
     stop: Any
 
-    def __init__(self, group: str, number: int, token: int, ownership: Optional[Ownership] = None) -> None:
+    def __init__(self, group: str, number: int, token: int, ownership: Ownership) -> None:
         self.group, self._ownership = group, ownership
         #: From 0 to one less than the group's count.
         self.number = number
@@ -55,8 +54,7 @@ class OwnedShard:
 
     def progress(self) -> None:
         """Reports that the work is making progress. Only needed with a ``progress_timeout``."""
-        if self._ownership is not None:
-            self._ownership.note_progress()
+        self._ownership.note_progress()
 
     def __repr__(self) -> str:
         return f"<shard {self.group}/{self.number} with token {self.token}>"
@@ -80,15 +78,12 @@ class BaseWorker(Generic[ShardT, CallT]):
     def __init__(
         self,
         client: Any,
-        group: str,
-        path: str,
+        request: JoinRequest,
         answers: Mapping[str, Callable[[ShardT, CallT], Any]],
         call_type: Type[CallT],
-        progress_timeout: Optional[float],
     ) -> None:
-        self.group = group
-        self._progress_ms = progress_milliseconds(progress_timeout)
-        self._client, self._path, self._process = client, path, os.getpid()
+        self.group = request.group
+        self._client, self._request, self._process = client, request, os.getpid()
         self._answers, self._call_type = dict(answers), call_type
         self._bell = Bell()
         self._membership: Optional[Membership] = None
@@ -158,7 +153,7 @@ class BaseWorker(Generic[ShardT, CallT]):
         self._bell.clear()
         try:
             if self._membership is None and not self._wants_to_leave:
-                self._membership = Membership(self._client, self.group, self._path, self._progress_ms)
+                self._membership = Membership(self._client, self._request)
             self._is_over = self._membership is None or self._advance(self._membership)
         except Exception as error:
             self._fail(error)

@@ -12,8 +12,9 @@ from ._calls import Lines, Offer
 from ._locks import Losable
 from ._operations import Operation
 from ._retries import Retry
+from ._version import VERSION_TIMEOUT, old_agent_error, suggests_old_agent
 from ._waiting import TIMEOUT, Deadline, uninterrupted
-from .errors import Refused
+from .errors import MusterError, Refused
 
 T = TypeVar("T")
 
@@ -26,6 +27,20 @@ async def ask(
 ) -> T:
     """Sends a request and waits for the response. ``check`` is called regularly while the response
     is late, and raises to end the wait."""
+    try:
+        return await _exchange(client, operation, timeout, check)
+    except MusterError as error:
+        if not suggests_old_agent(operation, error):
+            raise
+        version = ""
+        with contextlib.suppress(MusterError):
+            version = await _exchange(client, _operations.version(), VERSION_TIMEOUT, check)
+        if too_old := old_agent_error(_lib.text(_lib.lib.muster_client_socket(client)), version):
+            raise too_old from error
+        raise
+
+
+async def _exchange(client: Any, operation: Operation[T], timeout: Optional[float], check: Callable[[], None]) -> T:
     # Avoid `asyncio.wait_for`: before Python 3.12, it loses a cancellation that coincides with the
     # response.
     deadline, socket = Deadline(timeout), _lib.text(_lib.lib.muster_client_socket(client))

@@ -13,6 +13,7 @@ from typing import Any, Callable, Dict, Generator, Optional, Type, TypeVar
 from . import _lib, _operations
 from ._operations import Operation
 from ._retries import Retry
+from ._version import VERSION_TIMEOUT, old_agent_error, suggests_old_agent
 from .errors import Closed, MusterError, Refused
 
 T = TypeVar("T")
@@ -122,6 +123,20 @@ def ask(
 ) -> T:
     """Sends a request and waits for the response; in Python, so that signal handlers can run.
     ``check`` is called regularly while the response is late, and raises to end the wait."""
+    try:
+        return _exchange(client, operation, timeout, check)
+    except MusterError as error:
+        if not suggests_old_agent(operation, error):
+            raise
+        version = ""
+        with contextlib.suppress(MusterError):
+            version = _exchange(client, _operations.version(), VERSION_TIMEOUT, check)
+        if too_old := old_agent_error(_lib.text(_lib.lib.muster_client_socket(client)), version):
+            raise too_old from error
+        raise
+
+
+def _exchange(client: Any, operation: Operation[T], timeout: Optional[float], check: Callable[[], None]) -> T:
     deadline, socket = Deadline(timeout), _lib.text(_lib.lib.muster_client_socket(client))
     last: Optional[Refused] = None
     retry = Retry()

@@ -36,6 +36,7 @@ from ._client import Path
 from ._handlers import Handlers
 from ._live import BaseList, Reader, Source, follow_members, follow_service
 from ._locks import REPORT_TIMEOUT, Held, Lease
+from ._membership import JoinRequest
 from ._operations import Operation
 from ._quorum import QuorumCheck
 from ._retries import RETRY_DELAY, ignoring_transient
@@ -43,8 +44,7 @@ from ._shard_tasks import Handler, Work
 from ._shard_tasks import Shard as Shard
 from ._shard_tasks import Worker as Worker
 from ._tasks import Call as Call
-from ._tasks import Lost as Lost
-from ._tasks import ask, in_thread, more, readable, wake
+from ._tasks import Lost, ask, in_thread, more, readable, wake
 from ._waiting import LEDGER_TIMEOUT, LONG_TIMEOUT, TIMEOUT, Deadline, Waits
 from .errors import Broken, Closed, MusterError, Silent, WrongUse
 
@@ -262,12 +262,6 @@ class Client:
         next waiter acquires it when the holder releases it or the lease expires."""
         await self._ask(_operations.revoke_lock(name, token), timeout)
 
-    async def take_lock(
-        self, name: str, token: Optional[int] = None, *, timeout: Optional[float] = LONG_TIMEOUT
-    ) -> None:
-        """An alias of ``revoke_lock``. It does not acquire the lock: ``lock`` does that."""
-        await self.revoke_lock(name, token, timeout=timeout)
-
     async def run_shards(
         self,
         group: str,
@@ -287,11 +281,17 @@ class Client:
         Cancelling it again cancels the work. A native thread renews the lease, so a busy or
         blocked loop does not lose the shards.
         """
-        path = _operations.join_shards(group, count, worker, grace, release_timeout)
+        request = JoinRequest(
+            group,
+            count=count,
+            worker=worker,
+            grace=grace,
+            release_timeout=release_timeout,
+            progress_timeout=progress_timeout,
+        )
         check = self._waits.checker(indefinite=True)
-        timeouts = release_timeout, progress_timeout
         with contextlib.suppress(Closed):
-            async with Worker(self._handle, group, path, work, answers or {}, check, *timeouts) as running:
+            async with Worker(self._handle, request, work, answers or {}, check) as running:
                 with self._waits.waking(running.leave):
                     check()
                     await running.wait()
@@ -321,9 +321,16 @@ class Client:
         >>> asyncio.run(main())
         [0, 1]
         """
-        path = _operations.join_shards(group, count, worker, grace, release_timeout)
+        request = JoinRequest(
+            group,
+            count=count,
+            worker=worker,
+            grace=grace,
+            release_timeout=release_timeout,
+            progress_timeout=progress_timeout,
+        )
         check = self._waits.checker(indefinite=True)
-        return Worker(self._handle, group, path, work, answers or {}, check, release_timeout, progress_timeout)
+        return Worker(self._handle, request, work, answers or {}, check)
 
     async def shard_groups(
         self, *, timeout: Optional[float] = LONG_TIMEOUT
@@ -513,7 +520,8 @@ class Client:
         types: "Optional[str | Iterable[str]]" = None,
     ) -> "Events":
         """Opens an event stream. See ``muster.Client.watch``."""
-        return Events(BlockingEvents(self._handle, since, types, service=service, snapshot=snapshot), self._waits)
+        events = BlockingEvents(self._handle, since, types, self._waits, service=service, snapshot=snapshot)
+        return Events(events, self._waits)
 
     async def __aenter__(self) -> "Client":
         return self
@@ -686,9 +694,9 @@ class Events:
     """An event stream: ``async for event in client.watch()``. Only one task at a time may read it.
     Any task may close it."""
 
-    def __init__(self, events: BlockingEvents, waits: Optional[Waits] = None) -> None:
+    def __init__(self, events: BlockingEvents, waits: Waits) -> None:
         self._events = events
-        self._waits = waits or Waits()
+        self._waits = waits
         self._waiting: "Optional[asyncio.Future[None]]" = None
         self._streak = 0
 
@@ -800,9 +808,9 @@ class Outcomes(Waking):
     Closing it or dropping the last reference cancels the call wherever it has not started.
     """
 
-    def __init__(self, calling: Calling, waits: Optional[Waits] = None) -> None:
+    def __init__(self, calling: Calling, waits: Waits) -> None:
         super().__init__("call", calling)
-        self._waits = waits or Waits()
+        self._waits = waits
         self._calling = weakref.ref(calling)
 
     def close(self) -> None:
@@ -851,9 +859,9 @@ class Inbox(Waking):
     ``call.defer()``.
     """
 
-    def __init__(self, offers: "Offers[Call]", waits: Optional[Waits] = None) -> None:
+    def __init__(self, offers: "Offers[Call]", waits: Waits) -> None:
         super().__init__("inbox", offers)
-        self._waits = waits or Waits()
+        self._waits = waits
         self._handlers: Optional[Handlers] = None
 
     def close(self) -> None:

@@ -388,7 +388,7 @@ def time_of(text: str) -> datetime:
 
 def member_of(raw: Json) -> Member:
     """Parses a member."""
-    verdict = raw.get("verdict")
+    verdict = raw["verdict"]
     return Member(
         name=raw["name"],
         addr=raw["addr"],
@@ -398,12 +398,12 @@ def member_of(raw: Json) -> Member:
         verdict=None if verdict is None else Verdict(verdict),
         view=raw["view"],
         since=time_of(raw["since"]),
-        zone=raw.get("zone"),
-        tags=raw.get("tags", {}),
-        voter=bool(raw.get("voter")),
-        is_self=bool(raw.get("self")),
-        rtt_us=raw.get("rtt_us"),
-        apps=raw.get("apps", {}),
+        zone=raw["zone"],
+        tags=raw["tags"],
+        voter=raw["voter"],
+        is_self=raw["self"],
+        rtt_us=raw["rtt_us"],
+        apps=raw["apps"],
         raw=raw,
     )
 
@@ -432,7 +432,7 @@ def event_of(raw: Json) -> Event:
     if kind is EventType.RESET:
         members = tuple(member_of(member) for member in raw["members"])
         runs, settling = tuple(map(_endpoint_run_of, raw.get("endpoints", ()))), raw.get("settling", False)
-        return Reset(**common, reason=raw.get("reason", ""), members=members, endpoints=runs, settling=settling)
+        return Reset(**common, reason=raw["reason"], members=members, endpoints=runs, settling=settling)
     if kind.startswith("endpoint-"):
         return EndpointEvent(**common, service=raw["service"], endpoint=endpoint_of(raw["endpoint"]))
     return Event(**common)
@@ -445,14 +445,14 @@ def _endpoint_run_of(raw: Json) -> EndpointRun:
 
 def coordinator_of(raw: Json) -> Coordinator:
     """Parses a coordinator."""
-    return Coordinator(raw["name"], raw.get("addr"), raw["epoch"], raw["self"], raw.get("lease_ms"))
+    return Coordinator(raw["name"], raw["addr"], raw["epoch"], raw["self"], raw["lease_ms"])
 
 
 def called_of(raw: Json) -> Called:
     """Parses the outcome of a call."""
     return Called(
         member=raw["member"],
-        instance=raw.get("instance"),
+        instance=raw["instance"],
         outcome=Outcome(raw["outcome"]),
         reason=raw.get("reason"),
         status=raw.get("status"),
@@ -546,7 +546,7 @@ def left_ledgers_of(raw: Json) -> LeftLedgers:
         )
         for one in raw["ledgers"]
     )
-    ledgers.silent = tuple(raw.get("silent", ()))
+    ledgers.silent = tuple(raw["silent"])
     return ledgers
 
 
@@ -792,7 +792,7 @@ def endpoint_of(raw: Json) -> Endpoint:
         port=raw["port"],
         tags=tuple(raw["tags"]),
         meta=raw["meta"],
-        zone=raw.get("zone"),
+        zone=raw["zone"],
         health=Health(raw["health"]),
         reason=raw["reason"],
         note=raw["note"],
@@ -912,7 +912,7 @@ class ShardTable:
 def shard_groups_of(raw: Json) -> List[ShardGroup]:
     """Parses the list of shard groups."""
     names = [one.name for one in fields(ShardGroup)]
-    return [ShardGroup(*(group[name] for name in names if name in group)) for group in raw["groups"]]
+    return [ShardGroup(*(group[name] for name in names)) for group in raw["groups"]]
 
 
 def shard_table_of(raw: Json) -> ShardTable:
@@ -943,9 +943,9 @@ def shard_info_of(raw: Json) -> ShardInfo:
     return ShardInfo(
         number=raw["shard"],
         state=ShardState(raw["state"]),
-        worker=raw.get("worker"),
-        member=raw.get("member"),
-        token=raw.get("token"),
+        worker=raw["worker"],
+        member=raw["member"],
+        token=raw["token"],
         since=time_of(raw["since"]),
         past=tuple(map(past_shard_of, raw.get("past", []))),
     )
