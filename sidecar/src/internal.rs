@@ -7,10 +7,9 @@ use std::{future, io};
 
 use muster_swim::{Event, Node, ProtocolSettings};
 use smol::LocalExecutor;
-use smol::channel::Receiver;
 
 use crate::access::Access;
-use crate::agent::{EventLog, Handle, Request};
+use crate::agent::{EventLog, Features, Handle, JobQueue};
 #[cfg(feature = "cli")]
 pub use crate::cli::main;
 use crate::clock::Clock;
@@ -57,16 +56,21 @@ impl AgentSettings {
 /// The local API of a node whose protocol does not run.
 pub struct ApiServer {
     handle: Handle,
+    executor: Rc<LocalExecutor<'static>>,
     /// Dropping it would signal to the server that the agent has stopped.
-    _requests: Receiver<Request>,
+    _jobs: JobQueue,
 }
 
 impl ApiServer {
     /// The server keeps the last `event_buffer` events.
     pub fn new(node: Node, event_buffer: usize) -> ApiServer {
-        let events = Rc::new(EventLog::new(1, event_buffer).into());
-        let (handle, _requests) = Handle::new(node, events, Clock::start());
-        ApiServer { handle, _requests }
+        let (events, executor) = (EventLog::new(1, event_buffer), Rc::default());
+        let (handle, _jobs) = Handle::new(node, events, Clock::start(), &executor);
+        ApiServer {
+            handle,
+            executor,
+            _jobs,
+        }
     }
 
     /// Serves `socket` on this thread, as the agent does, until `work` completes.
@@ -76,10 +80,10 @@ impl ApiServer {
             http: None,
             monitoring: None,
         };
-        let executor = LocalExecutor::new();
-        let serving = api::serve(listener, tcp, self.handle.clone(), future::pending());
-        let _server = executor.spawn(serving);
-        Ok(smol::block_on(api::in_turns(&executor, work)))
+        let (features, info) = (Features::new(&self.handle), api::AgentInfo::default());
+        let serving = api::serve(listener, tcp, features.into(), info, future::pending());
+        let _server = self.executor.spawn(serving);
+        Ok(smol::block_on(api::in_turns(&self.executor, work)))
     }
 
     /// Returns a function that publishes `event` each time that it is called.

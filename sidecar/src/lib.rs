@@ -34,6 +34,7 @@
 mod access;
 mod agent;
 mod api;
+mod atomic_file;
 mod catalog;
 #[cfg(feature = "cli")]
 mod cli;

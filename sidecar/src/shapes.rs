@@ -30,12 +30,13 @@ pub(crate) use locks::{DRAINED, INELIGIBLE, annotate_lock_line, lock_reports, lo
 pub(crate) use locks::{lock, lock_event, lock_line};
 pub(crate) use muster_client::shapes::{
     App, Apps, Attach, AttachedLine, CallSummary, Called, Case, Contact, Coordinator, Cursor,
-    CursorError, Details, ENDINGS, EVENT_TYPES, Ended, Event, Evidence, Grounds, HEALTHS, Health,
-    Hearing, Join, KEY_STATES, Key, KeyMember, Keys, LeftLedger, LeftLedgers, Link, Lock,
-    LockHolder, LockLine, Locks, Member, Members, Neighbour, Offered, PLAINTEXTS, PastLock, Probe,
-    Problem, RESET, Recover, Removed, Reset, Ring, Rings, STATES, Seed, SignalWord, Suspicion,
-    Testimony, Word, WrittenLedger,
+    Details, EVENT_TYPES, Ended, Event, Evidence, Grounds, HEALTHS, Health, Hearing, Join, Key,
+    KeyMember, Keys, LeftLedger, LeftLedgers, Link, Lock, LockHolder, LockLine, Member, Members,
+    Neighbour, Offered, PastLock, Probe, Problem, RESET, Recover, Removed, Reset, Ring, Rings,
+    STATES, Seed, SignalWord, Suspicion, Testimony, Word, WrittenLedger,
 };
+#[cfg(test)]
+pub(crate) use muster_client::shapes::{ENDINGS, KEY_STATES, PLAINTEXTS};
 pub(crate) use muster_client::shapes::{Loss, MemberReport};
 pub(crate) use muster_swim::{Dropped, Stats};
 pub(crate) use rtt::rtt;

@@ -132,6 +132,7 @@ const CORE: Layers = &[
 const SIDECAR: Layers = &[
     &[
         "access",
+        "atomic_file",
         "clock",
         "connection",
         "descendants",

@@ -10,7 +10,8 @@ use smol::Timer;
 use smol::future::or;
 
 use super::blocking;
-use super::state_file::{self, Found, Lasts, Location};
+use super::state_file::{Found, Location};
+use crate::atomic_file::{self, Lasts};
 
 /// How long a hung disk may delay the exit.
 const WRITE_TIMEOUT: Duration = Duration::from_millis(250);
@@ -43,9 +44,9 @@ impl DepartureFile {
         let written = blocking::run(move || match me.verdict {
             Some(Verdict::Up) => {
                 let number = me.instance.0.to_string();
-                state_file::replace(&path, number.as_bytes(), Lasts::UntilReboot)
+                atomic_file::replace(&path, number.as_bytes(), Lasts::UntilReboot)
             }
-            Some(Verdict::Left | Verdict::Dead) => state_file::remove(&path),
+            Some(Verdict::Left | Verdict::Dead) => atomic_file::remove(&path),
             // This instance was never admitted, so the previous one may still be in the view.
             None => Ok(()),
         });

@@ -1,10 +1,8 @@
 //! The event loop: wait for one input, apply it, and drain the node's output.
 
 mod reload;
-mod requests;
 mod turn;
 
-use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::io;
 use std::net::SocketAddr;
@@ -13,12 +11,14 @@ use std::rc::Rc;
 use std::sync::mpsc;
 use std::task::{Context, Poll};
 
-use muster_swim::{Action, Lifecycle, SaveTicket, Stop, StreamId, Ticket, Time, Write, limits};
+use muster_swim::{Action, Lifecycle, SaveTicket, Stop, StreamId, Time, Write, limits};
 use smol::channel::{Receiver, bounded};
 use smol::{LocalExecutor, Task};
 
+use super::features::Features;
 use super::handle::Handle;
 use super::input::{self, INPUTS, Input, Resolver, poll_channel};
+use super::jobs::{Job, JobQueue};
 use super::key_manager::{KeyFileManager, KeyFileOp};
 use super::process::Signal;
 use super::publisher::Publisher;
@@ -26,9 +26,7 @@ use super::report::{self, RejectionLog, SeedLog, SendErrorLog, WaitLog};
 use super::sockets::{self, BATCH, Batch, Datagrams, Sockets};
 use super::storage::{Store, Writer};
 use super::streams::Streams;
-use super::trigger::JobId;
 use super::{AgentError, End, required_app, system};
-use crate::agent::command::{Answer, Command, CommandError, Outcome, Request, outcome, reply};
 use crate::agent::input::StreamInput;
 use crate::log::Log;
 use crate::settings::Settings;
@@ -39,11 +37,18 @@ use turn::Turn;
 const DATAGRAMS: usize = 64;
 
 /// The number of sources that `select` polls, besides the timer.
-const SOURCES: usize = 5;
+const SOURCES: usize = 4;
+
+/// What the loop does next. An [`Input`] can come from another thread, which a job cannot.
+enum Work {
+    Input(Input),
+    Job(Job),
+}
 
 /// The state of the event loop.
 pub(crate) struct EventLoop {
     handle: Handle,
+    features: Rc<Features>,
     datagrams: Datagrams,
     received: Batch,
     transmit: Vec<u8>,
@@ -56,8 +61,7 @@ pub(crate) struct EventLoop {
     waits: WaitLog,
     sending: SendErrorLog,
     rejections: RejectionLog,
-    requests: Pin<Box<Receiver<Request>>>,
-    jobs: Pin<Box<Receiver<JobId>>>,
+    jobs: JobQueue,
     signals: Pin<Box<Receiver<Signal>>>,
     inputs: Pin<Box<Receiver<Input>>>,
     /// The source to poll first. It rotates, so that no source starves.
@@ -72,10 +76,6 @@ pub(crate) struct EventLoop {
     /// Reads and writes the key file.
     key_manager: mpsc::Sender<KeyFileOp>,
     reload: Reload,
-    /// The clients that are waiting for an answer from the core.
-    asked: BTreeMap<Ticket, Answer>,
-    /// The clients that are waiting for the leave to complete.
-    leaving: Vec<Answer>,
     stop: Option<Stop>,
     /// Whether a signal has begun a stop. The node is still a member while it prepares to leave.
     is_stopping: bool,
@@ -96,11 +96,11 @@ impl EventLoop {
     )]
     pub(crate) fn new(
         settings: Settings,
-        handle: Handle,
+        features: Rc<Features>,
         executor: Rc<LocalExecutor<'static>>,
         sockets: Sockets,
         store: Option<Store>,
-        requests: Receiver<Request>,
+        jobs: JobQueue,
         signals: Receiver<Signal>,
         log: Option<Log>,
         key_manager: KeyFileManager,
@@ -111,12 +111,8 @@ impl EventLoop {
             what: "start the storage thread",
             error,
         })?;
-        if let Some(memory) = &memory {
-            handle.set_store_metrics(memory.metrics());
-        }
-        let jobs = handle.due_jobs();
-        let reloads = handle.accept_reloads();
-        let reload = Reload::new(&key_manager, &executor, reloads, sender.clone());
+        let handle = features.handle.clone();
+        let reload = Reload::new(&key_manager);
         let key_manager = key_manager.start(sender.clone(), handle.clock());
         let key_manager = key_manager.map_err(system("start the thread of the key file"))?;
         let (clock, accepted) = (handle.clock().clone(), sender.clone());
@@ -135,6 +131,7 @@ impl EventLoop {
                 sender.clone(),
             )),
             handle,
+            features,
             datagrams: sockets.datagrams,
             received: Batch::new(),
             transmit: Vec::with_capacity(limits::DATAGRAM_BYTES),
@@ -149,8 +146,7 @@ impl EventLoop {
             rejections: RejectionLog::default(),
             key_manager,
             reload,
-            requests: Box::pin(requests),
-            jobs: Box::pin(jobs),
+            jobs,
             signals: Box::pin(signals),
             inputs: Box::pin(inputs),
             first_source: 0,
@@ -160,8 +156,6 @@ impl EventLoop {
             memory,
             memory_failed: false,
             is_unverified: false,
-            asked: BTreeMap::new(),
-            leaving: Vec::new(),
             stop: None,
             is_stopping: false,
             second_signal: None,
@@ -182,7 +176,7 @@ impl EventLoop {
         let result = self.run_until_end(missed, early).await;
         // The loop no longer reads its inputs, and the storage thread must not block on them.
         self.inputs.close();
-        self.handle.tags_stored().await;
+        self.features.tags.stored().await;
         if let Some(memory) = self.memory.take() {
             memory.close().await;
         }
@@ -216,7 +210,7 @@ impl EventLoop {
                 return self.end(stop);
             }
             if self.has_new_address {
-                self.requests.close();
+                self.jobs.close();
                 return Ok(End::NewAddress(self.runtime_changes()));
             }
             if let Some(signal) = self.second_signal {
@@ -226,8 +220,10 @@ impl EventLoop {
             if let Some(memory) = &mut self.memory {
                 memory.submit();
             }
-            let input = self.select().await;
-            self.apply(input);
+            match self.select().await {
+                Work::Input(input) => self.apply(input),
+                Work::Job(job) => self.run_job(job),
+            }
             self.drain();
         }
     }
@@ -235,30 +231,30 @@ impl EventLoop {
     /// Waits for the next input. This is the only place where the loop waits.
     ///
     /// An expired timer goes before queued inputs, but never twice in a row while they wait.
-    async fn select(&mut self) -> Input {
+    async fn select(&mut self) -> Work {
         self.turn.yield_if_over().await;
-        let input = poll_fn(|context| {
+        let work = poll_fn(|context| {
             let is_due = self.is_due();
             if is_due && !self.last_was_timeout {
-                return Poll::Ready(Input::Timeout);
+                return Poll::Ready(Work::Input(Input::Timeout));
             }
             for step in 0..SOURCES {
                 let source = (self.first_source + step) % SOURCES;
-                if let Poll::Ready(input) = self.poll_source(source, context) {
+                if let Poll::Ready(work) = self.poll_source(source, context) {
                     self.first_source = source + 1;
-                    return Poll::Ready(input);
+                    return Poll::Ready(work);
                 }
             }
             if is_due {
-                Poll::Ready(Input::Timeout)
+                Poll::Ready(Work::Input(Input::Timeout))
             } else {
                 self.turn.end();
                 Poll::Pending
             }
         })
         .await;
-        self.last_was_timeout = matches!(input, Input::Timeout);
-        input
+        self.last_was_timeout = matches!(work, Work::Input(Input::Timeout));
+        work
     }
 
     /// Whether the node's deadline has passed. If not, the reactor wakes the loop when it does.
@@ -267,17 +263,36 @@ impl EventLoop {
         deadline.is_some_and(|deadline| self.handle.clock().now() >= deadline)
     }
 
-    fn poll_source(&mut self, source: usize, context: &mut Context<'_>) -> Poll<Input> {
-        match source {
+    fn poll_source(&mut self, source: usize, context: &mut Context<'_>) -> Poll<Work> {
+        let input = match source {
             0 => self
                 .datagrams
                 .poll_readable(context)
                 .map(|()| Input::Datagrams),
             1 => poll_channel(&mut self.inputs, context),
-            2 => poll_channel(&mut self.requests, context).map(Input::Request),
-            3 => poll_channel(&mut self.jobs, context).map(Input::Job),
+            2 => return self.jobs.poll_next(context).map(Work::Job),
             _ => poll_channel(&mut self.signals, context).map(Input::Signal),
+        };
+        input.map(Work::Input)
+    }
+
+    /// Runs a job, and carries out what it has requested of the agent itself.
+    fn run_job(&mut self, job: Job) {
+        let now = self.handle.clock().now();
+        job(now);
+        if self.features.control.take_leave_request() {
+            report::leaving("command", None, self.log.is_some());
+            self.retire(now);
         }
+        if let Some(client) = self.features.control.take_reload_request() {
+            self.reload(vec![client]);
+        }
+    }
+
+    /// Leaves permanently.
+    fn retire(&self, now: Time) {
+        self.features.history.record_retirement();
+        self.handle.change(|node| node.retire(now));
     }
 
     /// Applies one input to the node.
@@ -306,8 +321,6 @@ impl EventLoop {
             Input::NewAddress => self.has_new_address = self.handle.check_running().is_ok(),
             Input::Link(is_up) => self.handle.change(|node| node.set_link(is_up, now)),
             Input::Datagrams => self.receive(),
-            Input::Request(request) => self.on_request(request, now),
-            Input::Job(job) => self.handle.run_job(job, now),
             Input::Signal(signal) => self.on_signal(signal, now),
             Input::Accepted(stream, from) => {
                 let own = stream.get_ref().local_addr();
@@ -337,7 +350,6 @@ impl EventLoop {
                 .handle
                 .change(|node| node.handle_keys_kept(ticket, done, now)),
             Input::Loaded(loaded) => self.on_loaded(loaded, now),
-            Input::Reload(client) => self.reload(vec![client]),
             Input::KeysChanged(loaded) => self.on_keys_changed(loaded, now),
         }
     }
@@ -449,7 +461,7 @@ impl EventLoop {
                     Lifecycle::Joining | Lifecycle::Member | Lifecycle::Removed => {
                         report::leaving(signal.as_str(), None, self.log.is_some());
                         if self.at_start.leave_on_terminate {
-                            return self.handle.retire(now);
+                            return self.retire(now);
                         }
                         self.is_stopping = true;
                         let grace = self.current.restart_grace;
@@ -523,9 +535,9 @@ impl EventLoop {
         while let Some(action) = self.handle.change(|node| node.poll_action()) {
             self.execute(action);
         }
-        self.handle.note_turn();
-        self.handle.deliver();
-        self.publisher.publish(&self.handle);
+        self.features.history.note_turn();
+        self.features.deliver();
+        self.publisher.publish(&self.features);
     }
 
     fn execute(&mut self, action: Action) {
@@ -537,10 +549,7 @@ impl EventLoop {
             Action::Save { ticket, writes } => self.save(ticket, writes),
             Action::KeepKeys { ticket, ring } => self.keep_keys(ticket, &ring),
             Action::Answered { ticket, answer } => {
-                let asked = self.asked.remove(&ticket);
-                if let Some(waiting) = asked.or_else(|| self.handle.take_downgrade_client(ticket)) {
-                    reply(&waiting, outcome(answer));
-                }
+                self.features.cluster.on_answered(ticket, answer)
             }
             Action::Stopped(stop) => self.stop = Some(stop),
         }
@@ -567,42 +576,30 @@ impl EventLoop {
         self.datagrams.set_deadline(instant);
     }
 
-    /// Replies to all clients that are still waiting.
+    /// Fails all requests that are still waiting, except those to leave if the member has left.
     fn end(&mut self, stop: Stop) -> Result<End, AgentError> {
-        self.requests.close();
-        let (answer, result) = match stop {
+        self.jobs.close();
+        match stop {
             Stop::Left => {
                 tracing::info!("left");
-                let was_asked = !self.leaving.is_empty();
-                let end = if was_asked { End::Left } else { End::Stopped };
-                (Ok(Outcome::Done), Ok(end))
+                let was_asked = self.features.control.confirm_leave();
+                Ok(if was_asked { End::Left } else { End::Stopped })
             }
             Stop::NameFree => {
                 let now = self.handle.clock().now();
                 let changes = self.runtime_changes();
                 let free = self.handle.read(|node| End::name_free(node, changes, now));
-                (Err(CommandError::Stopping), Ok(free))
+                Ok(free)
             }
             Stop::NameTaken { addr, instance } => {
                 let name = self.handle.read(|node| node.identity().name.to_string());
                 tracing::error!(name, %addr, %instance, "name-taken");
-                let error = AgentError::NameTaken {
+                Err(AgentError::NameTaken {
                     name,
                     addr,
                     instance,
-                };
-                (Err(CommandError::Stopping), Err(error))
+                })
             }
-        };
-        for waiting in self.leaving.drain(..) {
-            reply(&waiting, answer.clone());
         }
-        while let Some((_, waiting)) = self.asked.pop_first() {
-            reply(&waiting, Err(CommandError::Stopping));
-        }
-        while let Ok(request) = self.requests.try_recv() {
-            reply(&request.answer, Err(CommandError::Stopping));
-        }
-        result
     }
 }

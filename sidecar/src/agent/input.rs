@@ -19,8 +19,6 @@ use super::keys;
 use super::process::Signal;
 use super::report::AcceptErrorLog;
 use super::sockets::{self, Connection, Listener, canonical};
-use super::trigger::JobId;
-use crate::agent::command::{ReloadAnswer, Request};
 use crate::clock::Clock;
 
 /// The capacity of the input queue. Tasks wait while it is full.
@@ -40,10 +38,6 @@ pub(super) enum Input {
     Timeout,
     /// The UDP socket may be readable.
     Datagrams,
-    /// An API client sent a command.
-    Request(Request),
-    /// A job is due, for example because a client dropped a lock.
-    Job(JobId),
     /// The process received a signal.
     Signal(Signal),
     /// A peer opened a stream.
@@ -56,8 +50,6 @@ pub(super) enum Input {
     KeysWritten(KeyTicket, bool),
     /// Reloaded settings, with their keys, or the problems with either.
     Loaded(Result<Reloaded, Vec<String>>),
-    /// A client requests a reload.
-    Reload(ReloadAnswer),
     /// The key file has changed, and has these keys.
     KeysChanged(keys::LoadedKeys),
     /// A write to storage is durable, or failed with this error.

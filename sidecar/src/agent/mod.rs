@@ -2,11 +2,12 @@
 //!
 //! A datagram arrives in `sockets`. The loop in `event_loop` wakes in `select`, and `apply` passes
 //! it to `Node::handle_datagram`. Then `drain` sends, logs and publishes the node's output.
-//! `streams`, `input` and `process` feed the other inputs to the loop, and the API uses `handle`.
+//! `streams`, `input` and `process` feed the other inputs to the loop, and the API uses
+//! `features`, which pass `jobs` to it through the `handle`.
 
 mod advertise;
 mod blocking;
-mod command;
+mod command_error;
 pub(crate) mod departure;
 mod event_loop;
 pub(crate) mod events;
@@ -14,8 +15,10 @@ mod features;
 mod handle;
 mod input;
 mod interfaces;
+mod jobs;
 mod key_manager;
 mod keys;
+mod large_work;
 mod log_limit;
 pub(crate) mod notify;
 pub(crate) mod process;
@@ -28,16 +31,16 @@ pub(crate) mod required_app;
 pub(crate) mod resume_key;
 mod sockets;
 pub(crate) mod state_file;
-mod states;
 mod storage;
 pub(crate) mod stored_ledgers;
 mod streams;
-mod trigger;
+#[cfg(test)]
+pub(crate) mod testing;
 mod user_names;
 
 use std::io;
 use std::net::SocketAddr;
-use std::path::{self, Path};
+use std::path::{self, Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime};
 
 use muster_swim::{
@@ -48,22 +51,18 @@ use smol::Timer;
 use zeroize::Zeroizing;
 
 pub(crate) use advertise::AdvertiseError;
-pub(crate) use command::ReloadError;
-#[cfg(test)]
-pub(crate) use command::outcome;
-pub(crate) use command::{
-    AppCommand, Attached, Attending, CallCommand, Calling, Command, CommandError, KeyCommand,
-    LedgerCommand, LockCommand, Locking, Outcome, Request, Watching,
-};
+pub(crate) use command_error::CommandError;
 pub(crate) use events::EventLog;
 pub(crate) use features::{
-    AppSnapshot, Delivery, DismissError, Drain, Resumption, RunOf, SavedServices, Selection,
-    ServiceFailure, Serving, ShardFailure, TagFailure, TagState, TagStore, Worker, Write,
-    WriteError, WriteRequest, address_candidates, is_local, local_or_loopback,
+    AppSnapshot, Apps, Attending, CallAnswer, Calling, Calls, Delivery, DismissError, Drain,
+    Features, HistoryKeeper, KeyCommand, KeySettings, LedgerCommand, Locking, Locks, ReloadError,
+    Resumption, RunOf, SavedServices, Selection, ServiceFailure, Serving, ShardFailure, Shards,
+    TagFailure, TagState, TagStore, ViewRequest, Watching, Worker, Write, WriteError, WriteRequest,
+    address_candidates, is_local, local_or_loopback,
 };
 pub(crate) use handle::Handle;
-pub(crate) use handle::{Listeners, Paths};
 pub(crate) use interfaces::select_addresses;
+pub(crate) use jobs::JobQueue;
 pub(crate) use keys::KeyFileError;
 #[cfg(feature = "fuzz")]
 pub(crate) use keys::render as render_keys;
@@ -324,15 +323,10 @@ pub(crate) fn open_storage(
     Ok((memory, store))
 }
 
-/// The paths that the API reports for these settings.
-pub(crate) fn paths(settings: &Settings, data_dir: Option<&Path>) -> Paths {
-    // A path that cannot be made absolute is reported as it was given.
-    let absolute = |path: &Path| path::absolute(path).unwrap_or_else(|_| path.into());
-    Paths {
-        config: settings.config().map(absolute),
-        data_dir: data_dir.map(absolute),
-        key_file: settings.key_file.as_deref().map(absolute),
-    }
+/// A path as the API reports it, because a client has its own working directory. One that cannot be
+/// made absolute stays as it was given.
+pub(crate) fn absolute(path: &Path) -> PathBuf {
+    path::absolute(path).unwrap_or_else(|_| path.into())
 }
 
 pub(crate) fn announce(node: &Node, sockets: &Sockets, socket: &Path) {

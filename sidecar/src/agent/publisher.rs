@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use muster_swim::{EventKind, Instance, MemberInfo, Name, Node, State, Verdict};
 
-use super::handle::Handle;
+use super::features::Features;
 use super::log_limit::LogLimiter;
 use super::report;
 use crate::shapes;
@@ -26,14 +26,21 @@ pub(super) struct Publisher {
 
 impl Publisher {
     /// Publishes and logs the node's pending events.
-    pub(super) fn publish(&mut self, handle: &Handle) {
+    pub(super) fn publish(&mut self, features: &Features) {
+        let Features {
+            handle,
+            history,
+            member_states,
+            services,
+            ..
+        } = features;
         let now = handle.clock().now();
         self.log_limit.log_summary(now);
         while let Some(event) = handle.change(|node| node.poll_event()) {
-            handle.note_member(&event.member.name);
-            handle.note_verdict(&event.member);
+            services.note_member(&event.member.name);
+            features.rejoining.note_verdict(&event.member);
             if let EventKind::AppUp { app, .. } | EventKind::AppDown { app, .. } = &event.kind {
-                handle.review_runs(&event.member.name, app);
+                services.review_runs(&event.member.name, app);
             }
             if !self.is_new(&event.member)
                 && !handle.read(|node| self.has_stayed_away(&event.member, &node.me()))
@@ -41,13 +48,13 @@ impl Publisher {
                 continue;
             }
             handle.read(|node| self.prune(node));
-            handle.catalog().note_late_crash(&event);
-            handle.note_state(&event);
+            services.catalog().note_late_crash(&event);
+            member_states.note(&event);
             let mut shown = shapes::event(&event, handle.clock());
-            if let Some(time) = handle.time_of_state(&event.member) {
+            if let Some(time) = member_states.time_of_state(&event.member) {
                 shown.member.since = time;
             }
-            handle.read(|node| (handle.recorder()).observe((&event, &shown), node, handle.clock()));
+            history.observe(&event, &shown);
             let loss = handle.read(|node| shapes::loss(&event.member, node));
             let loss_percent = loss.as_ref().map(|loss| loss.percent);
             let mut log = handle.log().borrow_mut();
@@ -56,9 +63,9 @@ impl Publisher {
                 report::event_with_loss(event, loss_percent);
             }
         }
-        handle.publish_members();
-        handle.review_conditions();
-        handle.review_leases();
+        services.publish_members();
+        history.review_conditions();
+        history.review_leases();
     }
 
     /// Whether an event about this member is new: the member is live, or this agent has seen this

@@ -4,15 +4,15 @@
 //! that probe the previous instance get a refusal.
 
 use muster_swim::{Action, App, Node};
-use smol::channel::{Receiver, Sender};
+use smol::channel::Receiver;
 use smol::future::or;
 
 use super::End;
+use super::features::Features;
 use super::handle::Handle;
+use super::jobs::{Job, JobQueue};
 use super::process::Signal;
 use super::report;
-use super::trigger::JobId;
-use crate::agent::command::{Command, CommandError, Outcome, Request};
 use crate::shapes;
 
 /// How the wait ended.
@@ -24,8 +24,7 @@ pub(crate) enum AppWait {
 }
 
 enum Input {
-    Request(Request),
-    Job(JobId),
+    Job(Job),
     Signal(Signal),
 }
 
@@ -37,13 +36,13 @@ pub(crate) fn is_up(node: &Node, app: &str) -> bool {
 /// Waits until `app` is attached.
 pub(crate) async fn until_attached(
     app: &str,
-    handle: &Handle,
-    requests: &Receiver<Request>,
+    features: &Features,
+    jobs: &mut JobQueue,
     signals: &Receiver<Signal>,
 ) -> AppWait {
+    let handle = &features.handle;
     tracing::info!(app, "waiting-for-app");
     handle.wait_for(Some(app.to_owned()));
-    let jobs = handle.due_jobs();
     let (mut actions, mut reload) = (Vec::new(), None);
     loop {
         drain(handle, &mut actions);
@@ -52,86 +51,35 @@ pub(crate) async fn until_attached(
             handle.wait_for(None);
             return AppWait::Attached(actions, reload);
         }
-        match next(requests, &jobs, signals).await {
-            Input::Request(Request { command, answer }) => {
-                let result = apply(command, app, handle);
-                let ends = matches!(result, Ok(Ended::Yes));
-                let result = result.map(|done| match done {
-                    Ended::Yes => Outcome::Done,
-                    Ended::No(outcome) => outcome,
-                });
-                // The client may have disconnected.
-                let _ = answer.try_send(result);
-                if ends {
+        match next(jobs, signals).await {
+            Input::Job(job) => {
+                job(handle.clock().now());
+                if features.control.take_leave_request() {
                     tracing::info!(reason = "command", "ended-before-app");
-                    return end(requests, End::Left);
+                    features.control.confirm_leave();
+                    jobs.close();
+                    return AppWait::Ended(End::Left);
                 }
             }
-            Input::Job(job) => handle.run_job(job, handle.clock().now()),
             Input::Signal(Signal::Reload) => reload = Some(Signal::Reload),
             Input::Signal(signal @ (Signal::Terminate | Signal::Interrupt | Signal::Leave)) => {
                 tracing::info!(reason = signal.as_str(), "ended-before-app");
-                return end(requests, End::Stopped);
+                jobs.close();
+                return AppWait::Ended(End::Stopped);
             }
         }
     }
 }
 
-async fn next(
-    requests: &Receiver<Request>,
-    jobs: &Receiver<JobId>,
-    signals: &Receiver<Signal>,
-) -> Input {
-    let request = async { received(requests).await.map(Input::Request) };
-    let jobs = async { received(jobs).await.map(Input::Job) };
-    let signal = async { received(signals).await.map(Input::Signal) };
-    match or(signal, or(jobs, request)).await {
-        Some(input) => input,
-        None => std::future::pending().await,
-    }
-}
-
-/// The next message. Never returns if the channel is closed.
-async fn received<T>(channel: &Receiver<T>) -> Option<T> {
-    match channel.recv().await {
-        Ok(message) => Some(message),
-        Err(_) => std::future::pending().await,
-    }
-}
-
-enum Ended {
-    Yes,
-    No(Outcome),
-}
-
-fn apply(command: Command, app: &str, handle: &Handle) -> Result<Ended, CommandError> {
-    match command {
-        Command::App(command) => command.apply(handle, handle.clock().now()).map(Ended::No),
-        Command::Leave => Ok(Ended::Yes),
-        Command::SetTag { .. }
-        | Command::RemoveTag { .. }
-        | Command::Keys(_)
-        | Command::Calls(_)
-        | Command::Ledgers(_)
-        | Command::Locks(_)
-        | Command::Join { .. }
-        | Command::ConfirmView
-        | Command::Protocols
-        | Command::Remove { .. }
-        | Command::Recover { .. } => Err(CommandError::WaitsForApp(app.to_owned())),
-    }
-}
-
-fn end(requests: &Receiver<Request>, end: End) -> AppWait {
-    requests.close();
-    while let Ok(request) = requests.try_recv() {
-        refuse(&request.answer);
-    }
-    AppWait::Ended(end)
-}
-
-fn refuse(answer: &Sender<Result<Outcome, CommandError>>) {
-    let _ = answer.try_send(Err(CommandError::Stopping));
+async fn next(jobs: &mut JobQueue, signals: &Receiver<Signal>) -> Input {
+    let signal = async {
+        match signals.recv().await {
+            Ok(signal) => Input::Signal(signal),
+            // The channel is closed, so no signal can arrive.
+            Err(_) => std::future::pending().await,
+        }
+    };
+    or(signal, async { Input::Job(jobs.next().await) }).await
 }
 
 /// Publishes events, defers actions, and discards datagrams: no other member is known yet.

@@ -10,8 +10,9 @@ use blake2::Blake2sMac256;
 use blake2::digest::{KeyInit, Mac};
 use zeroize::Zeroizing;
 
-use super::state_file::{self, Found, Lasts, Location};
+use super::state_file::{Found, Location};
 use super::{blocking, fill_random};
+use crate::atomic_file::{self, Lasts};
 
 const NAME: &str = "resume-key";
 
@@ -89,7 +90,7 @@ fn load(socket: &Path, data_dir: Option<&Path>) -> (ResumeKey, Option<io::Error>
         // No client outlasts a reboot, so the file needs no sync.
         let result = match stored.as_ref() == Some(&key) {
             true => Ok(()),
-            false => state_file::replace(&path, &*key, Lasts::UntilReboot),
+            false => atomic_file::replace(&path, &*key, Lasts::UntilReboot),
         };
         match result {
             Ok(()) => is_stored = true,

@@ -1,24 +1,18 @@
 //! The small files in which drains, tags and registrations survive a restart of the agent.
 
-use std::io::{Read, Write};
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
+use std::io::Read;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use rustix::fs::{Mode, OFlags};
 
 use super::storage::LOCK_FILE;
+use crate::atomic_file::with_suffix;
 
 const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
 
 const OTHERS_WRITE: u32 = 0o002;
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Lasts {
-    /// This needs no sync, because the page cache lasts as long.
-    UntilReboot,
-    Forever,
-}
 
 /// Where the files are: in the data directory, or else next to the socket.
 #[derive(Clone, Copy)]
@@ -104,45 +98,6 @@ impl Location<'_> {
         };
         Ok(fs::symlink_metadata(own_file)?.uid() == owner)
     }
-}
-
-pub(super) fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
-    let mut path = path.as_os_str().to_owned();
-    path.push(format!(".{suffix}"));
-    path.into()
-}
-
-/// Succeeds if the file does not exist.
-pub(super) fn remove(path: &Path) -> io::Result<()> {
-    match fs::remove_file(path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        other => other,
-    }
-}
-
-/// Replaces the file atomically with one that only this user can read.
-pub(super) fn replace(path: &Path, bytes: &[u8], lasts: Lasts) -> io::Result<()> {
-    let new = with_suffix(path, "new");
-    remove(&new)?;
-    let mut file = fs::File::options()
-        .write(true)
-        .create_new(true)
-        .mode(0o600)
-        .open(&new)?;
-    file.write_all(bytes)?;
-    if lasts == Lasts::UntilReboot {
-        return fs::rename(new, path);
-    }
-    file.sync_all()?;
-    fs::rename(new, path)?;
-    sync_directory_of(path)
-}
-
-pub(super) fn sync_directory_of(path: &Path) -> io::Result<()> {
-    let directory = path
-        .parent()
-        .filter(|parent| !parent.as_os_str().is_empty());
-    fs::File::open(directory.unwrap_or(Path::new(".")))?.sync_all()
 }
 
 pub(super) fn boot_id() -> io::Result<String> {

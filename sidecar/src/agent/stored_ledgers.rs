@@ -9,7 +9,8 @@ use smol::Timer;
 use smol::future::or;
 
 use super::blocking;
-use super::state_file::{self, Found, Lasts, Location};
+use super::state_file::{Found, Location};
+use crate::atomic_file::{self, Lasts};
 
 const NAME: &str = "ledgers";
 
@@ -42,7 +43,7 @@ impl LedgerFile {
             },
             Found::Foreign(foreign) => foreign.to_string(),
         };
-        let aside = state_file::with_suffix(&path, "damaged");
+        let aside = atomic_file::with_suffix(&path, "damaged");
         let is_moved = fs::rename(&path, &aside).is_ok();
         tracing::warn!(
             file = %if is_moved { aside } else { path }.display(),
@@ -56,7 +57,7 @@ impl LedgerFile {
     /// Call this once nothing can end the agent without [`LedgerFile::store`], except a crash. A
     /// snapshot of a running agent's disk then has no ledger that a later write could outdate.
     pub(crate) fn remove(&self) {
-        if let Err(error) = state_file::remove(&self.data_dir.join(NAME)) {
+        if let Err(error) = atomic_file::remove(&self.data_dir.join(NAME)) {
             tracing::debug!(%error, "ledgers-not-removed");
         }
     }
@@ -66,14 +67,14 @@ impl LedgerFile {
         let path = self.data_dir.join(NAME);
         let write = {
             let path = path.clone();
-            move || state_file::replace(&path, &ledgers, Lasts::UntilReboot)
+            move || atomic_file::replace(&path, &ledgers, Lasts::UntilReboot)
         };
         let timeout = Err(io::ErrorKind::TimedOut.into());
         let mut result = or(blocking::run(write), after(WRITE_TIMEOUT, timeout)).await;
         if result.is_ok() {
             let sync = move || {
                 fs::File::open(&path)?.sync_all()?;
-                state_file::sync_directory_of(&path)
+                atomic_file::sync_directory_of(&path)
             };
             result = or(blocking::run(sync), after(SYNC_TIMEOUT, Ok(()))).await;
         }

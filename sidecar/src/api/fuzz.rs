@@ -10,10 +10,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context as Poller, Poll, Wake, Waker};
 
 use muster_swim::{
-    AskError, Config, Identity, Instance, KeyRefusal, Name, Node, PersistentState, Tags, View,
-    VoterKey,
+    Action, Config, Identity, Instance, Name, Node, PersistentState, Tags, VoterKey,
 };
-use smol::channel::{Receiver, bounded};
+use smol::channel::bounded;
 use smol::io::{AsyncRead, AsyncWrite};
 
 use super::listener::slots::Slots;
@@ -23,7 +22,7 @@ use super::server::{Bounds, serve};
 use super::state::Shared;
 use crate::access::{Access, Lists, Peer, Rules};
 use crate::agent::events::EventLog;
-use crate::agent::{Command, CommandError, Handle, KeyCommand, Outcome, Request};
+use crate::agent::{Features, Handle, JobQueue};
 use crate::clock::Clock;
 use crate::shapes;
 
@@ -61,7 +60,8 @@ fn caller(byte: u8) -> (Caller, ListenerName) {
 /// A member that forms a cluster by itself.
 struct Member {
     handle: Handle,
-    requests: Receiver<Request>,
+    features: Rc<Features>,
+    jobs: JobQueue,
 }
 
 /// Serves one connection. The first byte selects the client, and the second the size of the chunks
@@ -71,7 +71,7 @@ pub(crate) fn connection(input: &[u8]) {
         return;
     };
     let (caller, listener) = caller(*who);
-    let member = Member::new();
+    let mut member = Member::new();
     let handler = Rc::new(member.handler(listener));
     let connection = FakeConnection {
         caller: caller.clone(),
@@ -94,6 +94,9 @@ pub(crate) fn connection(input: &[u8]) {
     let uid = caller.peer().map(|peer| peer.uid);
     if uid != Some(WRITER) {
         assert!(!requested.changed, "{caller:?} may not change things");
+        let has = |method: &[u8]| rest.windows(method.len()).any(|text| text == method);
+        let reads = has(b"GET ") || has(b"HEAD ");
+        assert!(reads || !requested.has_job, "{caller:?} may only read");
     }
     if uid == Some(NO_ACCESS) {
         assert_eq!(succeeded.get(), 0, "{caller:?} may not read");
@@ -103,6 +106,7 @@ pub(crate) fn connection(input: &[u8]) {
 /// What the connection requested from the agent's loop.
 #[derive(Default)]
 struct Requested {
+    has_job: bool,
     changed: bool,
 }
 
@@ -117,12 +121,18 @@ impl Member {
             instance: Instance(1_767_322_645_123_456),
             tags: Tags::new([("zone", "west")]).expect("a valid tag"),
         };
-        let log = Rc::new(RefCell::new(EventLog::new(identity.instance.0, EVENTS)));
+        let log = EventLog::new(identity.instance.0, EVENTS);
         let memory = PersistentState::volatile(VoterKey::from_seed(&[1; 32]));
         let node = Node::new(Config::local(), identity, memory, 1, clock.now());
         let node = node.expect("settings within their ranges");
-        let (handle, requests) = Handle::new(node, log, clock);
-        let member = Member { handle, requests };
+        // The executor is dropped, so the features start no tasks.
+        let (handle, jobs) = Handle::new(node, log, clock, &Rc::default());
+        let features = Rc::new(Features::new(&handle));
+        let member = Member {
+            handle,
+            features,
+            jobs,
+        };
         for number in 0..2 * EVENTS {
             let now = member.handle.clock().now();
             let value = number.to_string();
@@ -141,14 +151,17 @@ impl Member {
             read_users: vec![READER.to_string()],
             ..Access::default()
         };
-        self.handle.rules().replace(Rules::new(Lists {
+        self.features.rules.replace(Rules::new(Lists {
             access,
             http_hosts: vec!["muster.example".to_owned()],
             ..Lists::default()
         }));
         let bounds = Bounds::default();
         Handler {
-            shared: Rc::new(Shared::new(self.handle.clone())),
+            shared: Rc::new(Shared::new(
+                Rc::clone(&self.features),
+                super::AgentInfo::default(),
+            )),
             listener,
             keep_alive: bounds.keep_alive,
             body_timeout: bounds.body_timeout,
@@ -158,20 +171,23 @@ impl Member {
     /// Drains the node's outputs, as the agent does after each call.
     fn drain(&self) {
         let mut buffer = Vec::new();
-        self.handle.change(|node| {
-            while node.poll_transmit(&mut buffer).is_some() {}
-            while node.poll_action().is_some() {}
-        });
+        self.handle
+            .change(|node| while node.poll_transmit(&mut buffer).is_some() {});
+        while let Some(action) = self.handle.change(Node::poll_action) {
+            if let Action::Answered { ticket, answer } = action {
+                self.features.cluster.on_answered(ticket, answer);
+            }
+        }
         while let Some(event) = self.handle.change(Node::poll_event) {
             let event = shapes::event(&event, self.handle.clock());
             self.handle.log().borrow_mut().publish(event);
         }
-        self.handle.deliver();
+        self.features.deliver();
         self.handle.wake_if_changed();
     }
 
     /// Serves the connection until it makes no more progress, and then closes the client's end.
-    fn run(&self, serving: impl Future<Output = ()>, state: &State) -> Requested {
+    fn run(&mut self, serving: impl Future<Output = ()>, state: &State) -> Requested {
         let woken = Arc::new(Woken(AtomicBool::new(true)));
         let waker = Waker::from(woken.clone());
         let mut poller = Poller::from_waker(&waker);
@@ -181,7 +197,7 @@ impl Member {
             if serving.as_mut().poll(&mut poller).is_ready() {
                 break;
             }
-            let executed = self.execute_commands(&mut requested);
+            let executed = self.run_jobs(&mut requested);
             let has_progressed =
                 woken.0.swap(false, Ordering::Relaxed) || state.progress() != progress;
             if !executed && !has_progressed && state.ended.replace(true) {
@@ -191,48 +207,22 @@ impl Member {
         requested
     }
 
-    /// Executes pending commands as far as a single member can. Returns whether there were any.
-    fn execute_commands(&self, requested: &mut Requested) -> bool {
-        let mut any = false;
-        while let Ok(Request { command, answer }) = self.requests.try_recv() {
+    /// Runs the pending jobs. Returns whether there were any.
+    fn run_jobs(&mut self, requested: &mut Requested) -> bool {
+        let (mut any, mut poller) = (false, Poller::from_waker(Waker::noop()));
+        while let Poll::Ready(job) = self.jobs.poll_next(&mut poller) {
             any = true;
-            let reads = [Command::ConfirmView, Command::Keys(KeyCommand::Look)];
-            requested.changed |= !reads.contains(&command);
-            let request = Request { command, answer };
-            if let Some(Request { command, answer }) =
-                request.offer_to_features(&self.handle, self.handle.clock().now())
-            {
-                let _ = answer.try_send(self.apply(command));
-            }
+            let before = self.handle.read(Node::me);
+            job(self.handle.clock().now());
             self.drain();
+            let (after, control) = (self.handle.read(Node::me), &self.features.control);
+            requested.changed |= before.tags.iter().ne(after.tags.iter())
+                || before.apps != after.apps
+                || control.take_leave_request()
+                || control.take_reload_request().is_some();
         }
-        while let Ok(job) = self.handle.due_jobs().try_recv() {
-            let before = self.handle.tags().published;
-            self.handle.run_job(job, self.handle.clock().now());
-            requested.changed |= before.iter().ne(self.handle.tags().published.iter());
-            self.drain();
-        }
+        requested.has_job |= any;
         any
-    }
-
-    fn apply(&self, command: Command) -> Result<Outcome, CommandError> {
-        let (handle, now) = (&self.handle, self.handle.clock().now());
-        match command {
-            Command::SetTag { .. } | Command::RemoveTag { .. } => unreachable!("no route sends it"),
-            Command::Join { seeds } => handle.change(|node| node.join(&seeds, now))?,
-            Command::App(command) => return command.apply(handle, now),
-            Command::Recover { survivors } => {
-                handle.change(|node| node.recover(&survivors, now))?;
-            }
-            Command::ConfirmView => return Ok(Outcome::View(View(1))),
-            Command::Protocols => {}
-            Command::Remove { name, .. } => return Err(AskError::NoSuchMember(name).into()),
-            Command::Keys(_) => return Err(KeyRefusal::NoKeys.into()),
-            Command::Leave | Command::Calls(_) | Command::Ledgers(_) | Command::Locks(_) => {
-                return Err(CommandError::Stopping);
-            }
-        }
-        Ok(Outcome::Done)
     }
 }
 

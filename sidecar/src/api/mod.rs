@@ -21,6 +21,8 @@ pub(crate) mod testing;
 mod tests;
 mod ui;
 
+use std::rc::Rc;
+
 use smol::future::or;
 
 pub(crate) use consul::{Consul, ConsulAnswers, ConsulWrites};
@@ -28,9 +30,10 @@ pub(crate) use listener::tcp::TcpListeners;
 pub(crate) use listener::tcp::{HttpError, HttpListener, bind_http};
 pub(crate) use listener::unix::{Listener, SocketError, bind};
 pub(crate) use server::in_turns;
+pub(crate) use state::agent_info::AgentInfo;
 
 use crate::agent::resume_key::ResumeKey;
-use crate::agent::{Handle, refresh_ids};
+use crate::agent::{Features, refresh_ids};
 
 /// Serves the UNIX socket and the TCP listeners until `stop` completes. It then removes the socket
 /// file and waits up to a second for responses in progress. Event streams end after their last
@@ -38,12 +41,13 @@ use crate::agent::{Handle, refresh_ids};
 pub(crate) async fn serve(
     listener: Listener,
     tcp: TcpListeners,
-    handle: Handle,
+    features: Rc<Features>,
+    info: AgentInfo,
     stop: impl Future<Output = ()>,
 ) {
-    let key = ResumeKey::load(listener.path().to_owned(), handle.paths().data_dir).await;
-    let refresh = refresh_ids(handle.rules().clone());
-    let shared = state::Shared::new(handle).with_key(key);
+    let key = ResumeKey::load(listener.path().to_owned(), info.data_dir.clone()).await;
+    let refresh = refresh_ids(features.rules.clone());
+    let shared = state::Shared::new(features, info).with_key(key);
     let serve = server::run(listener, tcp, shared, server::Bounds::default(), stop);
     or(serve, refresh).await;
 }

@@ -460,7 +460,7 @@ async fn answer(
         }
         .map(AdmittedBody::permanent),
         Some(admission) => {
-            let current = handler.handle.rules().clone();
+            let current = handler.features.rules.clone();
             response.map(|body| AdmittedBody::revocable(body, admission, current))
         }
         None => response.map(AdmittedBody::permanent),

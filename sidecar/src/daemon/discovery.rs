@@ -4,7 +4,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use crate::agent::{AgentError, Handle, Listeners, system};
+use crate::agent::{AgentError, Features, system};
 use crate::api::{self, Consul, HttpError, HttpListener};
 use crate::dns::{self, Zone};
 use crate::listener_thread::ListenerThread;
@@ -26,7 +26,7 @@ impl Sockets {
             dns::Listener::bind(addr).map_err(|error| failed("serve DNS", "--dns", addr, error))
         };
         let consul = |addr| {
-            let bound = api::bind_http(addr, &[]).map_err(HttpError::into_cause);
+            let bound = api::bind_http(addr).map_err(HttpError::into_cause);
             bound.map_err(|error| failed("serve Consul's API", "--consul-http", addr, error))
         };
         Ok(Sockets {
@@ -35,17 +35,23 @@ impl Sockets {
         })
     }
 
+    pub(super) fn dns_addr(&self) -> Option<SocketAddr> {
+        self.dns.as_ref().map(|listener| listener.addr)
+    }
+
+    pub(super) fn consul_addr(&self) -> Option<SocketAddr> {
+        self.consul.as_ref().map(HttpListener::addr)
+    }
+
     /// They serve until the result is dropped.
     pub(super) fn start(
         self,
         settings: &Settings,
-        handle: &Handle,
+        features: &Features,
     ) -> Result<Vec<ListenerThread>, AgentError> {
-        handle.set_listeners(Listeners {
-            dns: self.dns.as_ref().map(|listener| listener.addr),
-            consul_http: self.consul.as_ref().map(HttpListener::addr),
-            ..handle.listeners()
-        });
+        let Features {
+            handle, services, ..
+        } = features;
         let dns = self.dns.map(|listener| {
             tracing::info!(addr = %listener.addr, domain = settings.dns_domain, "dns-started");
             let bound = Some(listener.addr.ip()).filter(|ip| !ip.is_unspecified());
@@ -56,16 +62,16 @@ impl Sockets {
                 cluster: settings.cluster.to_string(),
                 ttl: u32::try_from(settings.dns_ttl.as_secs()).unwrap_or(u32::MAX),
             };
-            listener.start(zone, Arc::clone(handle.catalog()))
+            listener.start(zone, Arc::clone(services.catalog()))
         });
         let consul = self.consul.map(|listener| {
             tracing::info!(addr = %listener.addr(), "consul-http-started");
             let consul = Consul {
                 identity: handle.read(|node| node.identity()),
-                confirmations: handle.confirm_views(),
-                writes: api::ConsulWrites::new(handle.accept_writes()),
-                rules: handle.rules().clone(),
-                catalog: Arc::clone(handle.catalog()),
+                confirmations: features.cluster.confirm_views(),
+                writes: api::ConsulWrites::new(services.accept_writes()),
+                rules: features.rules.clone(),
+                catalog: Arc::clone(services.catalog()),
                 answers: crate::api::ConsulAnswers::default(),
             };
             consul.start(listener)

@@ -8,16 +8,15 @@ use crate::api::{self, TcpListeners};
 use crate::settings::Settings;
 
 pub(super) fn bind(settings: &Settings) -> Result<TcpListeners, DaemonError> {
-    let bind = |addr| api::bind_http(addr, &settings.http_hosts);
     let bind_monitoring = |addr| {
-        bind(addr).map_err(|error| {
+        api::bind_http(addr).map_err(|error| {
             let error = error.into_cause();
             let text = format!("{addr}: {error}; choose another address with --monitoring-http");
             system("serve health checks and metrics")(io::Error::new(error.kind(), text))
         })
     };
     Ok(TcpListeners {
-        http: settings.http.map(bind).transpose()?,
+        http: settings.http.map(api::bind_http).transpose()?,
         monitoring: settings.monitoring_http.map(bind_monitoring).transpose()?,
     })
 }

@@ -24,10 +24,11 @@ use crate::agent::departure::DepartureFile;
 use crate::agent::state_file::Location;
 use crate::agent::stored_ledgers::LedgerFile;
 use crate::agent::{
-    self, AgentError, AppWait, End, EventLog, EventLoop, Handle, Listeners, Reactor, SavedServices,
-    Signal, Sockets, Store, TagState, TagStore, notify, process, report, required_app, system,
+    self, AgentError, AppWait, End, EventLog, EventLoop, Features, Handle, KeySettings, Reactor,
+    SavedServices, Signal, Sockets, Store, TagState, TagStore, notify, process, report,
+    required_app, system,
 };
-use crate::api::{self, HttpError, HttpListener, SocketError};
+use crate::api::{self, AgentInfo, HttpError, HttpListener, SocketError};
 use crate::clock::Clock;
 use crate::log::Log;
 use crate::settings::{self, RestartPolicy, Settings};
@@ -219,26 +220,35 @@ async fn run_instance(
     serving(socket.clone());
 
     let events = EventLog::new(origin, settings.event_buffer);
-    let (handle, requests) = Handle::new(node, Rc::new(events.into()), clock);
-    handle.set_paths(agent::paths(&settings, data_dir));
-    handle.set_executor(&executor);
-    handle.set_restart_policy(settings.restart_policy);
-    handle.set_found_format(store.as_ref().map(Store::found_format));
-    handle.rules().replace(settings.rules());
-    handle.start_tags(tag_store).await;
-    handle.start_history(&settings, data_dir);
-    handle.start_services(&settings, services, log.is_none());
-    handle.set_listeners(Listeners {
+    let (handle, mut jobs) = Handle::new(node, events, clock, &executor);
+    let features = Rc::new(Features::new(&handle));
+    features.rules.replace(settings.rules());
+    features.cluster.configure(KeySettings::new(&settings));
+    features.tags.start(tag_store).await;
+    features.history.start(&settings, data_dir);
+    features.services.start(&settings, services, log.is_none());
+    let info = AgentInfo {
+        config: settings.config().map(agent::absolute),
+        data_dir: data_dir.map(agent::absolute),
         http: tcp.http.as_ref().map(HttpListener::addr),
-        ..Listeners::default()
-    });
-    let _listeners = discovery.start(&settings, &handle)?;
+        dns: discovery.dns_addr(),
+        consul_http: discovery.consul_addr(),
+        restart_policy: settings.restart_policy,
+        store: store.as_ref().map(Store::metrics),
+    };
+    let _listeners = discovery.start(&settings, &features)?;
     let (stop, stopped) = bounded::<()>(1);
     let until_stopped = async move {
         // Nothing is sent on this channel: closing it is the signal.
         let _ = stopped.recv().await;
     };
-    let api = executor.spawn(api::serve(listener, tcp, handle.clone(), until_stopped));
+    let api = executor.spawn(api::serve(
+        listener,
+        tcp,
+        Rc::clone(&features),
+        info,
+        until_stopped,
+    ));
     let _watchdog = log.as_ref().and_then(|_| {
         notify::ready();
         let handle = handle.clone();
@@ -248,10 +258,10 @@ async fn run_instance(
     if let Some(app) = &settings.require {
         let addr = sockets.addr;
         drop(sockets);
-        match required_app::until_attached(app, &handle, &requests, &signals).await {
+        match required_app::until_attached(app, &features, &mut jobs, &signals).await {
             AppWait::Attached(actions, reload) => (early, missed) = (actions, missed.or(reload)),
             AppWait::Ended(end) => {
-                handle.stop_history().await;
+                features.history.stop().await;
                 drop(stop);
                 api.await;
                 return Ok(end);
@@ -261,11 +271,11 @@ async fn run_instance(
     }
     let running = EventLoop::new(
         settings,
-        handle.clone(),
+        Rc::clone(&features),
         executor,
         sockets,
         store,
-        requests,
+        jobs,
         signals,
         log,
         key_manager,
@@ -278,12 +288,12 @@ async fn run_instance(
         file.store(ledgers).await;
     }
     if matches!(result, Ok(End::Stopped | End::Left)) {
-        handle.record_own_leave();
+        features.history.record_own_leave();
         if let Some(file) = departure {
             file.update(handle.read(Node::me)).await;
         }
     }
-    handle.stop_history().await;
+    features.history.stop().await;
     drop(stop);
     api.await;
     Ok(result?)

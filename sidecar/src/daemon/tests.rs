@@ -387,12 +387,15 @@ fn the_port_is_closed_when_the_event_loop_returns() {
             agent::open_storage(&mut settings.clone(), false).expect("no storage");
         let seed = agent::generate_seed().expect("random numbers");
         let node = Node::with_settings(settings.protocol(), identity, memory, seed, clock.now());
-        let events = Rc::new(EventLog::new(1, settings.event_buffer).into());
-        let (handle, requests) = Handle::new(node.expect("valid settings"), events, clock);
-        handle.set_executor(&agents.executor);
+        let (node, events) = (
+            node.expect("valid settings"),
+            EventLog::new(1, settings.event_buffer),
+        );
+        let (handle, jobs) = Handle::new(node, events, clock, &agents.executor);
+        let features = Rc::new(Features::new(&handle));
         let (executor, (_sender, signals)) = (Rc::clone(&agents.executor), bounded(1));
         let running = EventLoop::new(
-            settings, handle, executor, sockets, store, requests, signals, None, keys,
+            settings, features, executor, sockets, store, jobs, signals, None, keys,
         );
         let end = running
             .expect("it starts")

@@ -6,7 +6,7 @@
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io::{self, BufRead, BufReader, BufWriter, Read, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, SyncSender};
@@ -16,9 +16,9 @@ use std::time::{Duration, Instant};
 use smol::channel::{Receiver, bounded};
 
 use super::{Line, Store};
+use crate::atomic_file::Draft;
 
 pub(super) const FILE: &str = "history.log";
-const NEW_FILE: &str = "history.log.new";
 
 /// One line in the same form, from [`HeldLeases`](super::HeldLeases).
 const LEASES: &str = "leases.log";
@@ -224,17 +224,11 @@ fn overwrite_leases(dir: &Path, line: &str) -> io::Result<()> {
 
 fn rewrite(dir: &Path, lines: &[Line]) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
-    let new: PathBuf = dir.join(NEW_FILE);
-    let write = || {
-        let mut options = OpenOptions::new();
-        let file = options.write(true).create(true).truncate(true).mode(0o600);
-        let mut file = BufWriter::new(file.open(&new)?);
-        for line in lines {
-            file.write_all(format(line).as_bytes())?;
-        }
-        file.into_inner()?.sync_data()?;
-        fs::rename(&new, dir.join(FILE))
-    };
-    // On a full disk, the votes need the space.
-    write().inspect_err(|_| drop(fs::remove_file(&new)))
+    let draft = Draft::new(&dir.join(FILE))?;
+    let mut file = BufWriter::new(draft.file());
+    for line in lines {
+        file.write_all(format(line).as_bytes())?;
+    }
+    file.into_inner()?.sync_data()?;
+    draft.publish()
 }

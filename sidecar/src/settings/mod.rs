@@ -46,7 +46,7 @@ use crate::service::ServiceSpec;
 pub(crate) use flags::{Flags, Parent};
 pub use preset::Preset;
 pub(crate) use problem::{Place, Problem, SettingsError};
-pub(crate) use socket::{PATH_BYTES, default_socket, prepare_directory, socket_candidates};
+pub(crate) use socket::{PATH_BYTES, default_socket, prepare_directory};
 pub(crate) use state::usual_data_directories;
 pub(crate) use table::of_protocol;
 pub(crate) use table::{Setting, TABLE};

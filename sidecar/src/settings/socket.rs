@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 
-pub(crate) use muster_client::socket_candidates;
+use muster_client::socket_candidates;
 
 /// The maximum length of a socket path: `sun_path` has 108 bytes, including the terminating NUL.
 pub(crate) const PATH_BYTES: usize = 107;

@@ -566,7 +566,7 @@ fn reload_applies_level_and_tags_and_lists_what_needs_a_restart() {
 
 #[test]
 fn socket_candidates_end_with_the_users_private_directory() {
-    let candidates = socket_candidates();
+    let candidates = muster_client::socket_candidates();
     let own = format!(
         "/tmp/muster-{}/muster.sock",
         rustix::process::geteuid().as_raw()

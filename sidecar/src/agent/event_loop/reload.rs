@@ -1,71 +1,51 @@
 //! Applies reloaded settings, and connects the key file to the loop.
 
 use muster_swim::{KeyTicket, Keyring, Plaintext, Time};
-use smol::channel::{Receiver, Sender};
-use smol::{LocalExecutor, Task};
 
-use super::super::input::Input;
+use super::super::RuntimeChanges;
 use super::super::key_manager::{KeyFileManager, KeyFileOp, Reloaded, WriteKeys};
 use super::super::keys::{self, LoadedKeys};
-use super::super::{RuntimeChanges, paths};
 use super::EventLoop;
-use crate::agent::command::{ReloadAnswer, ReloadError};
+use crate::agent::features::{KeySettings, ReloadReply};
 
 /// The state of reloading.
 pub(super) struct Reload {
     /// The revision of the key file that the node's keys came from.
     revision: u64,
     /// The clients of the reload that is waiting for the key file, if there is one.
-    running: Option<Vec<ReloadAnswer>>,
+    running: Option<Vec<ReloadReply>>,
     /// The clients of the reload that was requested meanwhile, if there is one.
-    queued: Option<Vec<ReloadAnswer>>,
-    _forwarding: Task<()>,
+    queued: Option<Vec<ReloadReply>>,
 }
 
 impl Reload {
     /// No reload is running, and the node has the keys that were last loaded.
-    pub(super) fn new(
-        key_manager: &KeyFileManager,
-        executor: &LocalExecutor<'static>,
-        requests: Receiver<ReloadAnswer>,
-        inputs: Sender<Input>,
-    ) -> Reload {
+    pub(super) fn new(key_manager: &KeyFileManager) -> Reload {
         Reload {
             revision: key_manager.revision(),
             running: None,
             queued: None,
-            _forwarding: executor.spawn(forward(requests, inputs)),
-        }
-    }
-}
-
-/// Passes reload requests to the loop.
-async fn forward(requests: Receiver<ReloadAnswer>, inputs: Sender<Input>) {
-    while let Ok(client) = requests.recv().await {
-        if inputs.send(Input::Reload(client)).await.is_err() {
-            return;
         }
     }
 }
 
 /// Logs the outcome of a failed reload, and reports any outcome to the clients that wait for it.
-fn finish(clients: Vec<ReloadAnswer>, outcome: Result<Vec<&'static str>, Vec<String>>) {
+fn finish(clients: Vec<ReloadReply>, outcome: Result<Vec<&'static str>, Vec<String>>) {
     for problem in outcome.as_ref().err().into_iter().flatten() {
         tracing::error!(%problem, "settings-refused");
     }
     for client in clients {
-        // The client may have disconnected.
-        let _ = client.try_send(outcome.clone().map_err(ReloadError::Refused));
+        client.send(Ok(outcome.clone()));
     }
 }
 
 impl EventLoop {
     /// Reads the settings and the key file again. Another thread does that, because a disk or the
     /// lookup of a user may hang.
-    pub(super) fn reload(&mut self, clients: Vec<ReloadAnswer>) {
+    pub(super) fn reload(&mut self, clients: Vec<ReloadReply>) {
         if self.reload.running.is_some() {
             let queued = self.reload.queued.get_or_insert_default();
-            queued.retain(|client| !client.is_closed());
+            queued.retain(|client| !client.is_abandoned());
             queued.extend(clients);
             return tracing::warn!(
                 consequence = "the settings will be reloaded again when the current reload \
@@ -102,24 +82,24 @@ impl EventLoop {
         let reloaded = *loaded.settings;
         let waiting = self.at_start.waiting_for_restart(&reloaded);
         self.current.check_partial_reload(&reloaded, &waiting)?;
-        let tags = self.handle.tags();
+        let tags = self.features.tags.current();
         let (changed, dropped) = tags.merge(&reloaded.tags);
         if let Some((_, error)) = dropped.first() {
             return Err(error.to_string());
         }
-        self.handle.check_services(&reloaded)?;
+        self.features.services.check(&reloaded)?;
         let timed = self
             .handle
             .change(|node| node.set_timing(&reloaded.protocol(), now));
         self.drain_once();
         timed.map_err(|error| error.to_string())?;
-        self.handle.configure_services(&reloaded);
+        self.features.services.configure(&reloaded);
         if changed.iter().ne(tags.published.iter()) {
             self.handle.change(|node| node.set_tags(changed, now));
             self.drain_once();
         }
-        self.handle.configure_tags(&reloaded);
-        self.handle.rules().replace(*loaded.rules);
+        self.features.tags.configure(&reloaded);
+        self.features.rules.replace(*loaded.rules);
         self.apply_keys(loaded.keys, reloaded.plaintext.unwrap_or_default(), now);
         if let Some(log) = &self.log {
             log.set_level(reloaded.log_level);
@@ -134,16 +114,14 @@ impl EventLoop {
         if !waiting.is_empty() {
             tracing::warn!(settings = waiting.join(","), "restart-needed");
         }
-        // The key file is the only reported path that a reload can change.
-        let key_file = paths(&reloaded, None).key_file;
-        self.handle.set_key_file(key_file);
+        self.features.cluster.configure(KeySettings::new(&reloaded));
         self.current = reloaded;
         Ok(waiting)
     }
 
     pub(super) fn runtime_changes(&self) -> RuntimeChanges {
         RuntimeChanges {
-            tags: self.handle.tags(),
+            tags: self.features.tags.current(),
             settings: Box::new(self.current.clone()),
         }
     }

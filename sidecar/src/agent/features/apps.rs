@@ -1,15 +1,36 @@
 //! Attaches and ends this member's apps, and reports their health.
 
 use std::borrow::Cow;
+use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::rc::Rc;
 use std::task::Waker;
 
 use muster_swim::{
     App, AppError, AppHealth, AppState, Attachment, Ending, LedgerHistory, Node, Time, limits,
 };
 
-use crate::agent::command::{AppCommand, Attached, CommandError, Outcome};
-use crate::agent::handle::{Feature, Handle};
+use crate::agent::command_error::CommandError;
+use crate::agent::handle::Handle;
+use crate::agent::jobs::{Reply, Trigger};
+
+/// Serves the clients that attach apps.
+#[derive(Clone)]
+pub(crate) struct Apps {
+    handle: Handle,
+    /// For each app whose client attaches it again after a restart, the snapshot that the client
+    /// knows, and the task that sends the next.
+    watching: Rc<RefCell<BTreeMap<String, (AppSnapshot, Waker)>>>,
+}
+
+/// An attached app. If this is dropped before the app's end is reported, the app is reported as
+/// lost.
+#[derive(Debug)]
+pub(crate) struct Attached {
+    app: String,
+    attachment: Attachment,
+    _trigger: Trigger,
+}
 
 /// The state of an attached app that its client carries over a restart of the agent.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -18,13 +39,6 @@ pub(crate) struct AppSnapshot {
     pub(crate) note: String,
     pub(crate) is_draining: bool,
     pub(crate) ledger: LedgerHistory,
-}
-
-/// The clients that attach their apps again after a restart.
-#[derive(Default)]
-struct Resumers {
-    /// For each app, the snapshot that its client knows, and the task that sends the next.
-    watching: BTreeMap<String, (AppSnapshot, Waker)>,
 }
 
 impl AppSnapshot {
@@ -53,23 +67,22 @@ impl AppSnapshot {
     }
 }
 
-impl Feature for Resumers {
-    /// Wakes the tasks whose snapshot has changed in a way that no event may report.
-    fn deliver(&mut self, handle: &Handle) {
-        self.watching.retain(|app, (known, waker)| {
-            let is_up = handle.read(|node| node.apps().get(app).is_some_and(App::is_up));
-            let is_same = is_up && handle.read(|node| known.is_current(node, app));
-            if !is_same {
-                waker.wake_by_ref();
-            }
-            is_same
-        });
+impl Apps {
+    pub(super) fn new(handle: Handle) -> Apps {
+        let watching = Rc::default();
+        Apps { handle, watching }
     }
-}
 
-impl Handle {
+    pub(crate) async fn attach(&self, app: String) -> Result<Attached, CommandError> {
+        self.change(move |handle, now| {
+            let attachment = handle.change(|node| node.attach(&app, now))?;
+            Ok(Attached::new(app, attachment, handle))
+        })
+        .await
+    }
+
     /// Attaches an app with the state that it had before the agent restarted.
-    pub(crate) async fn resume_app(
+    pub(crate) async fn resume(
         &self,
         app: String,
         snapshot: AppSnapshot,
@@ -79,53 +92,95 @@ impl Handle {
                 let ledger = snapshot.ledger.clone();
                 handle.change(|node| node.resume_app(&app, snapshot.health, note, ledger, now))
             })?;
-            Ok(attached(app, attachment, handle))
+            Ok(Attached::new(app, attachment, handle))
         };
-        self.run_in_loop(resume).await
+        self.handle.run_in_loop(resume).await
+    }
+
+    /// The note is reduced to one line and truncated to fit.
+    pub(crate) async fn report(
+        &self,
+        app: String,
+        health: AppHealth,
+        note: String,
+    ) -> Result<(), CommandError> {
+        self.change(move |handle, now| {
+            with_note(&note, |note| {
+                handle.change(|node| node.report_app(&app, health, note, now))
+            })
+        })
+        .await
+    }
+
+    /// Reports that an attachment has ended, by default the current one.
+    pub(super) async fn end(
+        &self,
+        app: String,
+        attachment: Option<Attachment>,
+        ending: Ending,
+    ) -> Result<(), CommandError> {
+        self.change(move |handle, now| {
+            handle.change(|node| node.end_app(&app, attachment, ending, now))
+        })
+        .await
     }
 
     /// Wakes a task once the snapshot of `app` differs from `known`.
-    pub(crate) fn watch_app(&self, app: &str, known: &AppSnapshot, waker: &Waker) {
+    pub(crate) fn watch(&self, app: &str, known: &AppSnapshot, waker: &Waker) {
         let watcher = (known.clone(), waker.clone());
-        self.feature::<Resumers>()
-            .watching
-            .insert(app.to_owned(), watcher);
+        self.watching.borrow_mut().insert(app.to_owned(), watcher);
+    }
+
+    /// Wakes the tasks whose snapshot has changed in a way that no event may report.
+    pub(super) fn deliver(&self) {
+        let handle = &self.handle;
+        self.watching.borrow_mut().retain(|app, (known, waker)| {
+            let is_up = handle.read(|node| node.apps().get(app).is_some_and(App::is_up));
+            let is_same = is_up && handle.read(|node| known.is_current(node, app));
+            if !is_same {
+                waker.wake_by_ref();
+            }
+            is_same
+        });
+    }
+
+    /// Apps can also change while the member waits for its required app.
+    async fn change<T: 'static>(
+        &self,
+        change: impl FnOnce(&Handle, Time) -> Result<T, AppError> + 'static,
+    ) -> Result<T, CommandError> {
+        let start = |handle: &Handle, reply: Reply<T>, now| {
+            if handle.waits_for().is_none() {
+                handle.check_running()?;
+            }
+            reply.send(change(handle, now).map_err(CommandError::App));
+            Ok(())
+        };
+        self.handle.start_in_loop(start).await
     }
 }
 
-impl AppCommand {
-    /// Applies the command to the node.
-    pub(crate) fn apply(self, handle: &Handle, now: Time) -> Result<Outcome, CommandError> {
-        match self {
-            AppCommand::Attach { app } => {
-                let attachment = handle.change(|node| node.attach(&app, now))?;
-                Ok(Outcome::Attached(attached(app, attachment, handle)))
-            }
-            AppCommand::End {
-                app,
-                attachment,
-                ending,
-            } => {
-                handle.change(|node| node.end_app(&app, attachment, ending, now))?;
-                Ok(Outcome::Done)
-            }
-            AppCommand::Report { app, health, note } => {
-                let report =
-                    |note: &str| handle.change(|node| node.report_app(&app, health, note, now));
-                with_note(&note, report)?;
-                Ok(Outcome::Done)
-            }
+impl Attached {
+    pub(super) fn new(app: String, attachment: Attachment, handle: &Handle) -> Attached {
+        let name = app.clone();
+        let _trigger = handle.on_drop(move |handle, now| {
+            // This fails if the app has already ended, which was reported then.
+            let _ = handle.change(|node| node.end_app(&name, Some(attachment), Ending::Lost, now));
+        });
+        Attached {
+            app,
+            attachment,
+            _trigger,
         }
     }
-}
 
-pub(super) fn attached(app: String, attachment: Attachment, handle: &Handle) -> Attached {
-    let name = app.clone();
-    let trigger = handle.on_drop(move |handle, now| {
-        // This fails if the app has already ended, which was reported then.
-        let _ = handle.change(|node| node.end_app(&name, Some(attachment), Ending::Lost, now));
-    });
-    Attached::new(&app, attachment, trigger)
+    pub(crate) fn app(&self) -> &str {
+        &self.app
+    }
+
+    pub(crate) fn attachment(&self) -> Attachment {
+        self.attachment
+    }
 }
 
 /// Publishes a health with its note, or without if the notes of other apps leave no room.

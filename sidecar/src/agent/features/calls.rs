@@ -2,29 +2,58 @@
 
 mod delivery;
 
+use std::cell::{RefCell, RefMut};
 use std::collections::BTreeMap;
-use std::rc::Rc;
-use std::sync::{Arc, Weak};
+use std::rc::{Rc, Weak};
 
 use muster_swim::{
     CallId, CallUpdate, ConsumerId, Name, NewCall, Node, Offer, OfferError, OfferId, Time, WorkerId,
 };
-use smol::channel::{Sender, unbounded};
+use smol::channel::{Receiver, Sender, unbounded};
 
-use crate::agent::command::{
-    Answer, Attending, CallCommand, Calling, CommandError, Outcome, reply,
-};
-use crate::agent::handle::{Feature, Handle};
-use crate::agent::trigger::Trigger;
+use super::shards::Shards;
+use crate::agent::command_error::CommandError;
+use crate::agent::handle::Handle;
+use crate::agent::jobs::{Reply, Trigger};
 
 pub(crate) use delivery::Delivery;
 
-/// The clients that make or serve calls.
+/// Serves the clients that make or answer calls.
+#[derive(Clone)]
+pub(crate) struct Calls {
+    handle: Handle,
+    shards: Shards,
+    state: Rc<RefCell<Clients>>,
+}
+
+/// A call in progress. Dropping it abandons the call.
+#[derive(Debug)]
+pub(crate) struct Calling {
+    _trigger: Rc<Trigger>,
+    news: Receiver<CallUpdate>,
+}
+
+/// A consumer of one topic's calls. Dropping it unregisters the consumer.
+#[derive(Debug)]
+pub(crate) struct Attending {
+    id: ConsumerId,
+    _trigger: Trigger,
+    offers: Receiver<(Offer, Option<u32>)>,
+}
+
+/// A consumer's answer to a call.
+pub(crate) struct CallAnswer {
+    pub(crate) offer: OfferId,
+    /// 0 for success.
+    pub(crate) status: u8,
+    pub(crate) body: Vec<u8>,
+}
+
 #[derive(Default)]
-pub(super) struct Calls {
+struct Clients {
     callers: BTreeMap<CallId, Caller>,
     consumers: BTreeMap<ConsumerId, Consumer>,
-    begins: BTreeMap<OfferId, Answer>,
+    begins: BTreeMap<OfferId, Reply<()>>,
     /// The latest offer to each consumer that has a [`Delivery`].
     offered: BTreeMap<OfferId, ConsumerId>,
     /// The calls to shards that were offered to a worker, and that it has not asked to begin.
@@ -41,98 +70,210 @@ struct Consumer {
     offers: Sender<(Offer, Option<u32>)>,
     delivery: Option<Rc<Delivery>>,
     worker: Option<WorkerId>,
-    /// Its key in [`Calls::offered`].
+    /// Its key in [`Clients::offered`].
     latest: Option<OfferId>,
     /// The offer that is held back until the node has begun it.
     beginning: Option<Offer>,
 }
 
+impl Calling {
+    /// The call's progress and outcomes.
+    pub(crate) fn news(&self) -> Receiver<CallUpdate> {
+        self.news.clone()
+    }
+}
+
+impl Attending {
+    pub(crate) fn id(&self) -> ConsumerId {
+        self.id
+    }
+
+    /// The calls that are offered to this consumer, each with its shard if it has one.
+    pub(crate) fn offers(&self) -> Receiver<(Offer, Option<u32>)> {
+        self.offers.clone()
+    }
+}
+
 impl Calls {
-    /// Replies immediately, except to a successful `Begin`, which is answered once the node knows
-    /// whether the call may begin.
-    pub(super) fn execute(
-        &mut self,
-        command: CallCommand,
-        answer: Answer,
-        handle: &Handle,
-        now: Time,
-    ) {
-        let result = match command {
-            CallCommand::Call(call) => self.call(call, handle, now),
-            CallCommand::Attend { topic, room } => {
-                let id = handle.change(|node| node.attend(&topic, room, now));
-                Ok(Outcome::Attending(self.register_consumer(id, None, handle)))
+    pub(super) fn new(handle: Handle, shards: Shards) -> Calls {
+        Calls {
+            handle,
+            shards,
+            state: Rc::default(),
+        }
+    }
+
+    fn state(&self) -> RefMut<'_, Clients> {
+        self.state.borrow_mut()
+    }
+
+    /// Calls one or more members.
+    pub(crate) async fn call(&self, call: NewCall) -> Result<Calling, CommandError> {
+        let calls = self.clone();
+        let start = move |handle: &Handle, reply: Reply<Calling>, now| {
+            handle.check_running()?;
+            let id = handle.change(|node| node.call(call, now))?;
+            reply.send(Ok(calls.register_caller(id)));
+            Ok(())
+        };
+        self.handle.start_in_loop(start).await
+    }
+
+    /// Registers a consumer for up to `room` concurrent calls of a topic.
+    pub(crate) async fn attend(&self, topic: Name, room: usize) -> Result<Attending, CommandError> {
+        let calls = self.clone();
+        let attend = move |handle: &Handle, now| {
+            handle.check_running()?;
+            let id = handle.change(|node| node.attend(&topic, room, now));
+            Ok(calls.register_consumer(id, None, None))
+        };
+        self.handle.run_in_loop(attend).await
+    }
+
+    /// Registers a consumer for the calls to a worker's shards, or to one of them. The worker need
+    /// not have resumed yet.
+    pub(crate) async fn attend_shards(
+        &self,
+        topic: Name,
+        binding: (WorkerId, Option<u32>),
+        room: usize,
+    ) -> Result<Attending, CommandError> {
+        let calls = self.clone();
+        let attend = move |handle: &Handle, now| {
+            handle.check_running()?;
+            let id = handle.change(|node| node.attend_shards(&topic, binding, room, now));
+            Ok(calls.register_consumer(id, None, Some(binding.0)))
+        };
+        self.handle.run_in_loop(attend).await
+    }
+
+    /// Marks an offered call as begun, once the node knows that it may begin.
+    pub(crate) async fn begin(&self, offer: OfferId) -> Result<(), CommandError> {
+        let calls = self.clone();
+        let begin = move |handle: &Handle, reply, now| {
+            handle.check_running()?;
+            let mut clients = calls.state();
+            clients.shard_offers.remove(&offer);
+            // The consumer has read it too late, so the deadline must be checked again.
+            if let Some(delivery) = clients.delivery_of(offer) {
+                delivery.undo(offer, handle, now);
             }
-            CallCommand::Begin(offer) => {
-                self.shard_offers.remove(&offer);
-                // The consumer has read it too late, so the deadline must be checked again.
-                if let Some(delivery) = self.delivery_of(offer) {
-                    delivery.undo(offer, handle, now);
-                }
-                match handle.change(|node| node.begin_call(offer, now)) {
-                    Ok(()) => return drop(self.begins.insert(offer, answer)),
-                    Err(error) => Err(error.into()),
-                }
-            }
-            CallCommand::Answer {
+            handle.change(|node| node.begin_call(offer, now))?;
+            clients.begins.insert(offer, reply);
+            Ok(())
+        };
+        self.handle.start_in_loop(begin).await
+    }
+
+    pub(crate) async fn answer(&self, answer: CallAnswer) -> Result<(), CommandError> {
+        let (
+            calls,
+            CallAnswer {
                 offer,
                 status,
                 body,
-            } => {
-                let answered = handle.change(|node| node.answer_call(offer, status, body, now));
-                if let Some(delivery) = self.delivery_of(offer).filter(|_| answered.is_ok()) {
-                    delivery.on_answer(offer);
-                }
-                answered
-                    .map(|()| Outcome::Done)
-                    .map_err(CommandError::Offer)
+            },
+        ) = (self.clone(), answer);
+        let answer = move |handle: &Handle, reply: Reply<()>, now| {
+            handle.check_running()?;
+            handle.change(|node| node.answer_call(offer, status, body, now))?;
+            if let Some(delivery) = calls.state().delivery_of(offer) {
+                delivery.on_answer(offer);
             }
+            reply.send(Ok(()));
+            Ok(())
         };
-        reply(&answer, result);
+        self.handle.start_in_loop(answer).await
     }
 
-    fn call(&mut self, call: NewCall, handle: &Handle, now: Time) -> Result<Outcome, CommandError> {
-        let id = handle.change(|node| node.call(call, now))?;
-        let (updates, news) = unbounded();
-        let trigger = handle.on_drop(move |handle, now| {
-            let is_open = handle.feature::<Calls>().callers.remove(&id).is_some();
-            if is_open {
+    /// The consumer that has received an offer.
+    pub(crate) fn consumer_of(&self, offer: OfferId) -> Option<ConsumerId> {
+        self.handle.read(|node| node.call_consumer(offer))
+    }
+
+    pub(super) fn deliver(&self) {
+        let mut clients = self.state();
+        if self.shards.take_release() {
+            for (&offer, &worker) in &clients.shard_offers {
+                self.forward_if_released(offer, worker);
+            }
+        }
+        while let Some(news) = self.handle.change(Node::poll_call) {
+            match news {
+                CallUpdate::Told { call, .. } => {
+                    if let Some(caller) = clients.callers.get(&call) {
+                        let _ = caller.updates.try_send(news);
+                    }
+                }
+                CallUpdate::Over { call } => {
+                    if let Some(caller) = clients.callers.remove(&call) {
+                        let _ = caller.updates.try_send(news);
+                        if let Some(trigger) = caller.trigger.upgrade() {
+                            trigger.cancel();
+                        }
+                    }
+                }
+                CallUpdate::Offered { consumer, offer } => {
+                    clients.on_offered(consumer, offer, self)
+                }
+                CallUpdate::Begun { offer, may } => clients.on_begun(offer, may),
+            }
+        }
+    }
+
+    fn register_caller(&self, id: CallId) -> Calling {
+        let ((updates, news), state) = (unbounded(), Rc::clone(&self.state));
+        let _trigger = Rc::new(self.handle.on_drop(move |handle, now| {
+            if state.borrow_mut().callers.remove(&id).is_some() {
                 handle.change(|node| node.give_up_call(id, now));
             }
-        });
-        let caller = Caller {
-            updates,
-            trigger: Arc::downgrade(&trigger),
-        };
-        self.callers.insert(id, caller);
-        Ok(Outcome::Calling(Calling { trigger, news }))
+        }));
+        let trigger = Rc::downgrade(&_trigger);
+        self.state().callers.insert(id, Caller { updates, trigger });
+        Calling { _trigger, news }
     }
 
     fn register_consumer(
-        &mut self,
+        &self,
         id: ConsumerId,
         delivery: Option<Rc<Delivery>>,
-        handle: &Handle,
+        worker: Option<WorkerId>,
     ) -> Attending {
         let (sender, offers) = unbounded();
         let consumer = Consumer {
             offers: sender,
             delivery,
-            worker: None,
+            worker,
             latest: None,
             beginning: None,
         };
-        self.consumers.insert(id, consumer);
-        let trigger = handle.on_drop(move |handle, now| {
-            handle.feature::<Calls>().remove_consumer(id, handle, now);
+        self.state().consumers.insert(id, consumer);
+        let state = Rc::clone(&self.state);
+        let _trigger = self.handle.on_drop(move |handle, now| {
+            state.borrow_mut().remove_consumer(id, handle, now);
         });
         Attending {
             id,
-            trigger,
+            _trigger,
             offers,
         }
     }
 
+    /// A worker does not ask to begin a call to a shard that it has released. So the agent asks,
+    /// and the node's refusal sends the call on to the next owner.
+    fn forward_if_released(&self, offer: OfferId, worker: WorkerId) {
+        let shards = self.shards.clone();
+        self.handle.defer(move |handle, now| {
+            let shard = handle.read(|node| node.called_shard(offer));
+            if shard.is_some_and(|shard| shards.has_released(worker, shard)) {
+                let refused = handle.change(|node| node.begin_call(offer, now));
+                debug_assert!(refused.is_err(), "the node knows of the release");
+            }
+        });
+    }
+}
+
+impl Clients {
     fn remove_consumer(&mut self, id: ConsumerId, handle: &Handle, now: Time) {
         if let Some(consumer) = self.consumers.remove(&id) {
             if let Some(latest) = consumer.latest {
@@ -150,7 +291,8 @@ impl Calls {
         consumer.delivery.as_deref()
     }
 
-    fn on_offered(&mut self, id: ConsumerId, offer: Offer, handle: &Handle) {
+    fn on_offered(&mut self, id: ConsumerId, offer: Offer, calls: &Calls) {
+        let handle = &calls.handle;
         let Some(consumer) = self.consumers.get_mut(&id) else {
             return;
         };
@@ -161,7 +303,8 @@ impl Calls {
             self.offered.insert(offer.id, id);
             if delivery.accepts(&offer) {
                 // The node may change only in a job, after which the loop drains it.
-                return drop(handle.on_drop(move |handle, _| delivery::begin(id, offer, handle)));
+                let calls = calls.clone();
+                return handle.defer(move |_, _| delivery::begin(id, offer, &calls));
             }
         }
         let shard_of = |offer| handle.read(|node| node.called_shard(offer));
@@ -169,15 +312,14 @@ impl Calls {
         if let Some(worker) = consumer.worker {
             self.shard_offers.retain(|of, _| shard_of(*of).is_some());
             self.shard_offers.insert(offer.id, worker);
-            forward_if_released(offer.id, worker, handle);
+            calls.forward_if_released(offer.id, worker);
         }
         let _ = consumer.offers.try_send((offer, shard));
     }
 
     fn on_begun(&mut self, offer: OfferId, may: bool) {
-        if let Some(answer) = self.begins.remove(&offer) {
-            let result = may.then_some(Outcome::Done);
-            reply(&answer, result.ok_or(OfferError::Gone.into()));
+        if let Some(reply) = self.begins.remove(&offer) {
+            reply.send(may.then_some(()).ok_or(OfferError::Gone.into()));
         }
         if let Some(id) = self.offered.get(&offer)
             && let Some(consumer) = self.consumers.get_mut(id)
@@ -185,69 +327,6 @@ impl Calls {
             && may
         {
             let _ = consumer.offers.try_send((held, None));
-        }
-    }
-}
-
-impl Handle {
-    /// Registers a consumer for the calls to a worker's shards, or to one of them. The worker need
-    /// not have resumed yet.
-    pub(crate) async fn attend_shards(
-        &self,
-        topic: Name,
-        binding: (WorkerId, Option<u32>),
-        room: usize,
-    ) -> Result<Attending, CommandError> {
-        self.run_in_loop(move |handle, now| {
-            handle.check_running()?;
-            let id = handle.change(|node| node.attend_shards(&topic, binding, room, now));
-            let mut calls = handle.feature::<Calls>();
-            let attending = calls.register_consumer(id, None, handle);
-            (calls.consumers.entry(id)).and_modify(|consumer| consumer.worker = Some(binding.0));
-            Ok(attending)
-        })
-        .await
-    }
-
-    pub(super) fn forward_calls_to_released_shards(&self) {
-        for (&offer, &worker) in &self.feature::<Calls>().shard_offers {
-            forward_if_released(offer, worker, self);
-        }
-    }
-}
-
-/// A worker does not ask to begin a call to a shard that it has released. So the agent asks, and
-/// the node's refusal sends the call on to the next owner.
-fn forward_if_released(offer: OfferId, worker: WorkerId, handle: &Handle) {
-    drop(handle.on_drop(move |handle, now| {
-        let shard = handle.read(|node| node.called_shard(offer));
-        if shard.is_some_and(|shard| handle.has_released(worker, shard)) {
-            let refused = handle.change(|node| node.begin_call(offer, now));
-            debug_assert!(refused.is_err(), "the node knows of the release");
-        }
-    }));
-}
-
-impl Feature for Calls {
-    fn deliver(&mut self, handle: &Handle) {
-        while let Some(news) = handle.change(Node::poll_call) {
-            match news {
-                CallUpdate::Told { call, .. } => {
-                    if let Some(caller) = self.callers.get(&call) {
-                        let _ = caller.updates.try_send(news);
-                    }
-                }
-                CallUpdate::Over { call } => {
-                    if let Some(caller) = self.callers.remove(&call) {
-                        let _ = caller.updates.try_send(news);
-                        if let Some(trigger) = caller.trigger.upgrade() {
-                            handle.cancel_job(&trigger);
-                        }
-                    }
-                }
-                CallUpdate::Offered { consumer, offer } => self.on_offered(consumer, offer, handle),
-                CallUpdate::Begun { offer, may } => self.on_begun(offer, may),
-            }
         }
     }
 }

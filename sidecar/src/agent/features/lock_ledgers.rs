@@ -1,47 +1,54 @@
 //! Reads, writes and deletes the ledgers of locks for their local holders.
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::rc::Rc;
 
 use muster_swim::{LedgerTicket, LockLedgerError, LockLedgerRequest, Name, Node, Token};
-use smol::channel::{Sender, bounded};
 
-use crate::agent::command::CommandError;
-use crate::agent::handle::{Feature, Handle};
+use crate::agent::command_error::CommandError;
+use crate::agent::handle::Handle;
+use crate::agent::jobs::Reply;
 
 type Answer = Result<Vec<u8>, LockLedgerError>;
 
-/// The clients that wait for a result.
-#[derive(Default)]
-struct LockLedgers(BTreeMap<LedgerTicket, Sender<Answer>>);
+/// Serves the holders of locks that use their ledgers.
+pub(crate) struct LockLedgers {
+    handle: Handle,
+    /// The clients that wait for a result.
+    pending: Rc<RefCell<BTreeMap<LedgerTicket, Reply<Answer>>>>,
+}
 
-impl Feature for LockLedgers {
-    fn deliver(&mut self, handle: &Handle) {
-        while let Some((ticket, result)) = handle.change(Node::poll_lock_ledger) {
-            if let Some(client) = self.0.remove(&ticket) {
-                let _ = client.try_send(result);
+impl LockLedgers {
+    pub(super) fn new(handle: Handle) -> LockLedgers {
+        let pending = Rc::default();
+        LockLedgers { handle, pending }
+    }
+
+    pub(super) fn deliver(&self) {
+        while let Some((ticket, result)) = self.handle.change(Node::poll_lock_ledger) {
+            if let Some(reply) = self.pending.borrow_mut().remove(&ticket) {
+                reply.send(Ok(result));
             }
         }
     }
-}
 
-impl Handle {
     /// Runs [`Node::use_lock_ledger`], and waits for its result.
-    pub(crate) async fn use_lock_ledger(
+    pub(crate) async fn execute(
         &self,
         lock: Name,
         token: Token,
         request: LockLedgerRequest,
     ) -> Result<Answer, CommandError> {
-        let (client, answer) = bounded(1);
-        let start = move |handle: &Handle, now| {
+        let pending = Rc::clone(&self.pending);
+        let start = move |handle: &Handle, reply: Reply<Answer>, now| {
             handle.check_running()?;
             match handle.change(|node| node.use_lock_ledger(lock, token, request, now)) {
-                Ok(ticket) => drop(handle.feature::<LockLedgers>().0.insert(ticket, client)),
-                Err(error) => drop(client.try_send(Err(error))),
+                Ok(ticket) => drop(pending.borrow_mut().insert(ticket, reply)),
+                Err(error) => reply.send(Ok(Err(error))),
             }
             Ok(())
         };
-        self.run_in_loop(start).await?;
-        answer.recv().await.map_err(|_| CommandError::Stopping)
+        self.handle.start_in_loop(start).await
     }
 }

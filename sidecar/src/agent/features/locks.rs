@@ -1,20 +1,26 @@
 //! Acquires, lists and watches locks for local clients.
 
+use std::cell::{RefCell, RefMut};
 use std::collections::BTreeMap;
+use std::rc::Rc;
 use std::time::Duration;
 
 use muster_swim::{
-    Deferral, Failure, LockChange, LockEntry, LockError, LockId, LockOptions, LockSecret,
-    LockSuccession, LockTicket, LockUpdate, Name, NewLock, Node, RunDecision, Time, Token,
+    Deferral, Failure, LockAnswer, LockChange, LockEntry, LockError, LockId, LockInfo, LockOptions,
+    LockSecret, LockSuccession, LockTicket, LockUpdate, Name, NewLock, Node, RunDecision, Time,
+    Token,
 };
-use smol::channel::{Sender, bounded, unbounded};
+use smol::channel::{Receiver, Sender, unbounded};
 
-use super::Resumption;
+use super::resumption::Resumption;
 use super::tenures::Tenures;
-use super::watchers::{Watch, Watchers};
-use crate::agent::command::{Answer, CommandError, LockCommand, Locking, Outcome, Watching, reply};
-use crate::agent::handle::{Feature, Handle};
+use super::watchers::{Watch, Watchers, Watching};
+use crate::agent::command_error::CommandError;
+use crate::agent::handle::Handle;
+use crate::agent::jobs::{Reply, Trigger};
+use crate::agent::recorder::Recorder;
 use crate::agent::report;
+use crate::history::Lease;
 use crate::{history, shapes};
 
 const WATCH: Watch = Watch {
@@ -22,164 +28,200 @@ const WATCH: Watch = Watch {
     pace: Node::pace_lock_watch,
 };
 
-/// The clients that request, query or watch locks.
+/// Serves the clients that request, query or watch locks.
+#[derive(Clone)]
+pub(crate) struct Locks {
+    handle: Handle,
+    recorder: Rc<RefCell<Recorder>>,
+    state: Rc<RefCell<Clients>>,
+    tenures: Rc<RefCell<Tenures>>,
+}
+
+/// A requested or held lock. Dropping it releases the lock or cancels the request.
+#[derive(Debug)]
+pub(crate) struct Locking {
+    _trigger: Trigger,
+    id: LockId,
+    news: Receiver<LockUpdate>,
+}
+
 #[derive(Default)]
-pub(super) struct Locks {
+struct Clients {
     requests: BTreeMap<LockId, Sender<LockUpdate>>,
-    operations: BTreeMap<LockTicket, Answer>,
+    operations: Pending<LockAnswer>,
     successions: Pending<LockSuccession>,
     deferrals: Pending<Option<Deferral>>,
     runs: Pending<RunDecision>,
     entries: Pending<Vec<LockEntry>>,
     watchers: Watchers,
-    pub(super) tenures: Tenures,
 }
 
 /// The clients that wait for one kind of answer.
-type Pending<T> = BTreeMap<LockTicket, Sender<Result<T, LockError>>>;
+type Pending<T> = BTreeMap<LockTicket, Reply<T>>;
 
-impl Locks {
-    /// `Want` and `Watch` are answered immediately, the rest later.
-    pub(super) fn execute(
-        &mut self,
-        command: LockCommand,
-        answer: Answer,
-        handle: &Handle,
-        now: Time,
-    ) {
-        let started = match command {
-            LockCommand::Want(lock) => {
-                let name = lock.name.clone();
-                let id = handle.change(|node| node.lock(lock, now));
-                let requested = id.map(|id| Outcome::Locking(self.follow(id, name, handle)));
-                return reply(&answer, requested.map_err(CommandError::Lock));
-            }
-            LockCommand::Watch => {
-                self.watchers
-                    .change(|of| of.clients += 1, &WATCH, (handle, now));
-                let trigger = handle.on_drop(|handle, now| {
-                    let locks = &mut *handle.feature::<Locks>();
-                    locks
-                        .watchers
-                        .change(|of| of.clients -= 1, &WATCH, (handle, now));
-                });
-                return reply(&answer, Ok(Outcome::Watching(Watching(trigger))));
-            }
-            LockCommand::List(name) => Ok(handle.change(|node| node.list_locks(name, now))),
-            LockCommand::Publish { name, token, value } => {
-                handle.change(|node| node.publish_lock(name, token, value, now))
-            }
-            LockCommand::Take { name, token } => {
-                Ok(handle.change(|node| node.take_lock(name, token, now)))
-            }
-        };
-        match started {
-            Ok(ticket) => drop(self.operations.insert(ticket, answer)),
-            Err(error) => reply(&answer, Err(error.into())),
-        }
+impl Locking {
+    /// Updates on the state of the request.
+    pub(crate) fn news(&self) -> Receiver<LockUpdate> {
+        self.news.clone()
     }
 
-    fn follow(&mut self, id: LockId, name: Name, handle: &Handle) -> Locking {
-        self.tenures.open(id, name);
-        let (sender, news) = unbounded();
-        self.requests.insert(id, sender);
-        let trigger = handle.on_drop(move |handle, now| {
-            handle.feature::<Locks>().requests.remove(&id);
-            handle.feature::<Locks>().tenures.close(id, handle, now);
-            handle.change(|node| node.unlock(id, now));
-        });
-        Locking { trigger, id, news }
+    /// The node's ID for the request.
+    pub(crate) fn id(&self) -> LockId {
+        self.id
     }
 }
 
-impl Feature for Locks {
-    fn deliver(&mut self, handle: &Handle) {
+impl Locks {
+    pub(super) fn new(handle: Handle, recorder: Rc<RefCell<Recorder>>) -> Locks {
+        let tenures = Tenures::new(handle.clone(), Rc::clone(&recorder));
+        Locks {
+            handle,
+            recorder,
+            state: Rc::default(),
+            tenures: Rc::new(RefCell::new(tenures)),
+        }
+    }
+
+    fn state(&self) -> RefMut<'_, Clients> {
+        self.state.borrow_mut()
+    }
+
+    fn tenures(&self) -> RefMut<'_, Tenures> {
+        self.tenures.borrow_mut()
+    }
+
+    pub(super) fn deliver(&self) {
+        let (handle, mut clients) = (&self.handle, self.state());
         while let Some(news) = handle.change(Node::poll_lock) {
-            self.tenures.follow(&news, handle);
+            self.tenures().follow(&news);
             match &news {
                 LockUpdate::Waits { lock, .. }
                 | LockUpdate::Held { lock, .. }
                 | LockUpdate::Lost { lock, .. }
                 | LockUpdate::Refused { lock, .. } => {
-                    if let Some(client) = self.requests.get(lock) {
+                    if let Some(client) = clients.requests.get(lock) {
                         let _ = client.try_send(news);
                     }
                 }
-                LockUpdate::Changed(change) => publish(change, self.watchers, handle),
+                LockUpdate::Changed(change) => self.report_change(change, clients.watchers),
             }
         }
-        self.tenures.follow_watch(handle);
-        answer_all(&mut self.successions, Node::poll_succession, handle);
-        answer_all(&mut self.deferrals, Node::poll_deferral, handle);
-        answer_all(&mut self.runs, Node::poll_run, handle);
-        answer_all(&mut self.entries, Node::poll_lock_entries, handle);
-        while let Some((ticket, result)) = handle.change(Node::poll_lock_answer) {
-            if let Some(answer) = self.operations.remove(&ticket) {
-                reply(
-                    &answer,
-                    result.map(Outcome::Locks).map_err(CommandError::Lock),
-                );
-            }
+        self.tenures().follow_watch();
+        answer_all(&mut clients.successions, Node::poll_succession, handle);
+        answer_all(&mut clients.deferrals, Node::poll_deferral, handle);
+        answer_all(&mut clients.runs, Node::poll_run, handle);
+        answer_all(&mut clients.entries, Node::poll_lock_entries, handle);
+        answer_all(&mut clients.operations, Node::poll_lock_answer, handle);
+    }
+
+    /// Records a change of a lock's holder. If a client watches, also publishes and logs it.
+    fn report_change(&self, change: &LockChange, watchers: Watchers) {
+        let event = self
+            .handle
+            .read(|node| shapes::lock_event(change, node, self.handle.clock()));
+        self.recorder.borrow_mut().add(&history::from_event(&event));
+        if watchers.clients > 0 {
+            report::event(self.handle.log().borrow_mut().publish(event));
         }
     }
-}
 
-impl Handle {
+    /// The leases of the locks that local clients hold.
+    pub(super) fn leases(&self) -> Vec<Lease> {
+        self.tenures().leases(self.handle.clock()).collect()
+    }
+
+    /// Enables lock events until the returned guard is dropped.
+    pub(crate) async fn watch(&self) -> Result<Watching, CommandError> {
+        let locks = self.clone();
+        let watch = move |handle: &Handle, now| {
+            handle.check_running()?;
+            locks.change_watchers(|watchers| watchers.clients += 1, now);
+            let _trigger = handle.on_drop(move |_, now| {
+                locks.change_watchers(|watchers| watchers.clients -= 1, now);
+            });
+            Ok(Watching { _trigger })
+        };
+        self.handle.run_in_loop(watch).await
+    }
+
     /// Sets whether locks are watched for the history.
-    pub(super) fn record_locks(&self, is_wanted: bool, now: Time) {
-        let watchers = &mut self.feature::<Locks>().watchers;
-        watchers.change(|of| of.has_history = is_wanted, &WATCH, (self, now));
+    pub(super) fn record_changes(&self, is_wanted: bool, now: Time) {
+        self.change_watchers(|watchers| watchers.has_history = is_wanted, now);
+    }
+
+    fn change_watchers(&self, change: impl FnOnce(&mut Watchers), now: Time) {
+        let watchers = &mut self.state().watchers;
+        watchers.change(change, &WATCH, (&self.handle, now));
+    }
+
+    /// The holder of one lock, or of all locks.
+    pub(crate) async fn list(&self, name: Option<Name>) -> Result<Vec<LockInfo>, CommandError> {
+        let start = move |node: &mut Node, now| Ok(node.list_locks(name, now));
+        let answer = self.ask(start, |locks| &mut locks.operations).await?;
+        let LockAnswer::Locks(locks) = answer else {
+            unreachable!("the core answers a list request with locks")
+        };
+        Ok(locks)
+    }
+
+    /// Sets the value that the holder with this token publishes.
+    pub(crate) async fn publish(
+        &self,
+        name: Name,
+        token: Token,
+        value: String,
+    ) -> Result<(), CommandError> {
+        let start = move |node: &mut Node, now| node.publish_lock(name, token, value, now);
+        self.ask(start, |locks| &mut locks.operations)
+            .await
+            .map(drop)
     }
 
     /// Records that a holder has read its last line, so that its lease may be renewed.
-    pub(crate) fn note_lock_read(&self, id: LockId) {
-        self.change(|node| node.note_lock_read(id));
-        self.feature::<Locks>().tenures.note_read(id);
+    pub(crate) fn note_read(&self, id: LockId) {
+        self.handle.change(|node| node.note_lock_read(id));
+        self.tenures().note_read(id);
     }
 
     /// Records whether a waiter has stopped reading, so that it is passed over meanwhile.
     pub(crate) fn set_waiter_stalled(&self, id: LockId, is_stalled: bool) {
-        self.change(|node| node.set_waiter_stalled(id, is_stalled));
-        self.change_soon(Node::report_waiters);
+        self.handle
+            .change(|node| node.set_waiter_stalled(id, is_stalled));
+        self.handle.change_soon(Node::report_waiters);
     }
 
     /// Records that a local holder has stopped for lack of a renewal, unless its end is known.
-    pub(crate) fn record_lost_lock(&self, name: &Name, token: Token) {
-        self.feature::<Locks>().tenures.lose(name, token, self);
+    pub(crate) fn record_loss(&self, name: &Name, token: Token) {
+        self.tenures().lose(name, token);
     }
 
     /// Records that a local holder has failed. The coordinator may not be there to learn of it.
     pub(crate) fn record_failed_holder(&self, token: Token, failure: &Failure) {
-        self.feature::<Locks>().tenures.fail(token, failure, self);
-    }
-
-    /// The part of a lease in which the holder of a lock or shard stops.
-    pub(crate) fn grace_ms(&self, lease_ms: Option<u64>) -> Option<u64> {
-        let lease = Duration::from_millis(lease_ms?);
-        let grace = self.read(|node| node.grace_of(lease));
-        u64::try_from(grace.as_millis()).ok()
+        self.tenures().fail(token, failure);
     }
 
     /// The first waiters of a lock.
-    pub(crate) async fn lock_succession(&self, name: Name) -> Result<LockSuccession, CommandError> {
-        let start = move |node: &mut Node, now| node.list_waiters(name, now);
-        self.ask_about_lock(start, |locks| &mut locks.successions)
-            .await
+    pub(crate) async fn succession(&self, name: Name) -> Result<LockSuccession, CommandError> {
+        let start = move |node: &mut Node, now| Ok(node.list_waiters(name, now));
+        self.ask(start, |locks| &mut locks.successions).await
     }
 
     /// Runs [`Node::propose_failover`], and waits for its answer.
-    pub(crate) async fn lock_deferral(
+    pub(crate) async fn deferral(
         &self,
         propose: impl FnOnce(&mut Node, Time) -> LockTicket + 'static,
     ) -> Result<Option<Deferral>, CommandError> {
-        self.ask_about_lock(propose, |locks| &mut locks.deferrals)
-            .await
+        self.ask(
+            |node, now| Ok(propose(node, now)),
+            |locks| &mut locks.deferrals,
+        )
+        .await
     }
 
     /// A lock's last pause, move, revocation and run.
-    pub(crate) async fn lock_entries(&self, name: Name) -> Result<Vec<LockEntry>, CommandError> {
-        let start = move |node: &mut Node, now| node.list_lock_entries(name, now);
-        self.ask_about_lock(start, |locks| &mut locks.entries).await
+    pub(crate) async fn entries(&self, name: Name) -> Result<Vec<LockEntry>, CommandError> {
+        let start = move |node: &mut Node, now| Ok(node.list_lock_entries(name, now));
+        self.ask(start, |locks| &mut locks.entries).await
     }
 
     /// Decides whether a cron job starts. `due` is a reading of `CLOCK_BOOTTIME`, so that no delay
@@ -191,68 +233,62 @@ impl Handle {
         due: Option<Duration>,
         user: Option<String>,
     ) -> Result<RunDecision, CommandError> {
-        let clock = self.clock().clone();
+        let clock = self.handle.clock().clone();
         let start = move |node: &mut Node, now| {
             let age = due.map(|due| clock.boot_time(now).saturating_sub(due));
-            node.begin_run(held, min_hold, age, user, now)
+            Ok(node.begin_run(held, min_hold, age, user, now))
         };
-        self.ask_about_lock(start, |locks| &mut locks.runs).await
+        self.ask(start, |locks| &mut locks.runs).await
     }
 
-    async fn ask_about_lock<T: 'static>(
+    async fn ask<T: 'static>(
         &self,
-        start: impl FnOnce(&mut Node, Time) -> LockTicket + 'static,
-        pending: fn(&mut Locks) -> &mut Pending<T>,
+        start: impl FnOnce(&mut Node, Time) -> Result<LockTicket, LockError> + 'static,
+        pending: fn(&mut Clients) -> &mut Pending<T>,
     ) -> Result<T, CommandError> {
-        let (sender, answer) = bounded(1);
-        let ask = move |handle: &Handle, now| {
+        let state = Rc::clone(&self.state);
+        let ask = move |handle: &Handle, reply, now| {
             handle.check_running()?;
-            let ticket = handle.change(|node| start(node, now));
-            pending(&mut handle.feature::<Locks>()).insert(ticket, sender);
+            let ticket = handle.change(|node| start(node, now))?;
+            pending(&mut state.borrow_mut()).insert(ticket, reply);
             Ok(())
         };
-        self.run_in_loop(ask).await?;
-        Ok(answer.recv().await.map_err(|_| CommandError::Stopping)??)
+        self.handle.start_in_loop(ask).await
     }
 
-    /// Starts an operation that [`LockCommand`] lacks, and waits for its result.
-    pub(crate) async fn operate_on_lock(
+    /// Starts an operation that has no result, and waits until it is done.
+    pub(crate) async fn operate(
         &self,
         start: impl FnOnce(&mut Node, Time) -> LockTicket + 'static,
     ) -> Result<(), CommandError> {
-        let (answer, result) = bounded(1);
-        let ask = move |handle: &Handle, now| {
-            handle.check_running()?;
-            let ticket = handle.change(|node| start(node, now));
-            handle.feature::<Locks>().operations.insert(ticket, answer);
-            Ok(())
-        };
-        self.run_in_loop(ask).await?;
-        let outcome = result.recv().await.map_err(|_| CommandError::Stopping)?;
-        outcome.map(drop)
+        let start = |node: &mut Node, now| Ok(start(node, now));
+        self.ask(start, |locks| &mut locks.operations)
+            .await
+            .map(drop)
     }
 
     /// Requests a lock. With a resumption, it stays held while the agent restarts.
-    pub(crate) async fn request_lock(
+    pub(crate) async fn request(
         &self,
         lock: (NewLock, LockOptions),
         resumption: Option<Resumption<LockSecret>>,
     ) -> Result<Locking, CommandError> {
-        let request = |handle: &Handle, now| handle.begin_lock(lock, resumption, now);
-        self.run_in_loop(request).await
+        let locks = self.clone();
+        let request = move |_: &Handle, now| locks.begin(lock, resumption, now);
+        self.handle.run_in_loop(request).await
     }
 
-    fn begin_lock(
+    fn begin(
         &self,
         (lock, options): (NewLock, LockOptions),
         resumption: Option<Resumption<LockSecret>>,
         now: Time,
     ) -> Result<Locking, CommandError> {
-        self.check_running()?;
+        self.handle.check_running()?;
         let name = lock.name.clone();
         let resumes_until = resumption.as_ref().and_then(Resumption::until);
-        let age = resumes_until.map(|_| self.inherited_age(&name, now));
-        let id = self.change(|node| match resumption {
+        let age = resumes_until.map(|_| self.tenures().inherited_age(&name, now));
+        let id = self.handle.change(|node| match resumption {
             None => node.lock_with(lock, options, None, now),
             Some(Resumption::Later) => {
                 let mut nonce = [0; 8];
@@ -271,12 +307,23 @@ impl Handle {
             }
         });
         let id = id.map_err(CommandError::Lock)?;
-        let mut locks = self.feature::<Locks>();
-        let locking = locks.follow(id, name, self);
+        let locking = self.follow(id, name);
         if let Some(until) = resumes_until {
-            locks.tenures.resume(id, until, self);
+            self.tenures().resume(id, until);
         }
         Ok(locking)
+    }
+
+    fn follow(&self, id: LockId, name: Name) -> Locking {
+        self.tenures().open(id, name);
+        let ((sender, news), locks) = (unbounded(), self.clone());
+        self.state().requests.insert(id, sender);
+        let _trigger = self.handle.on_drop(move |handle, now| {
+            locks.state().requests.remove(&id);
+            locks.tenures().close(id, now);
+            handle.change(|node| node.unlock(id, now));
+        });
+        Locking { _trigger, id, news }
     }
 }
 
@@ -287,17 +334,8 @@ fn answer_all<T>(
     handle: &Handle,
 ) {
     while let Some((ticket, result)) = handle.change(&poll) {
-        if let Some(client) = pending.remove(&ticket) {
-            let _ = client.try_send(result);
+        if let Some(reply) = pending.remove(&ticket) {
+            reply.send(result.map_err(CommandError::Lock));
         }
-    }
-}
-
-/// Records a change of a lock's holder. If a client watches, also publishes and logs it.
-fn publish(change: &LockChange, watchers: Watchers, handle: &Handle) {
-    let event = handle.read(|node| shapes::lock_event(change, node, handle.clock()));
-    handle.recorder().add(&history::from_event(&event));
-    if watchers.clients > 0 {
-        report::event(handle.log().borrow_mut().publish(event));
     }
 }

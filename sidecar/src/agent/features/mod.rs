@@ -1,85 +1,129 @@
-//! The agent's side of apps, calls, ledgers, locks, services and shards. Each is a
-//! [`Feature`](super::handle::Feature) that keeps its own table of clients.
+//! The agent's side of the core's features. Each is a type with its own table of clients, and gets
+//! the [`Handle`] and the other features that it uses when it is created.
 //!
-//! A new feature needs only a module here. Its routes change the node through
-//! `Handle::run_in_loop`, and clean up after a client through `Handle::on_drop`.
+//! A feature changes the node through `Handle::run_in_loop`, cleans up after a client through
+//! `Handle::on_drop`, and passes the node's output to its clients in `deliver`.
 
 mod apps;
 mod calls;
-mod downgrade;
-mod held_leases;
+mod cluster;
+mod control;
 mod history;
 mod latency;
 mod ledgers;
 mod lock_ledgers;
 mod locks;
+mod member_states;
 mod rejoining;
+mod resumption;
 mod services;
 mod shards;
 mod tags;
 mod tenures;
 mod watchers;
 
-use muster_swim::Time;
+use std::cell::RefCell;
+use std::rc::Rc;
+use std::sync::Arc;
 
-use super::command::{Command, Request, reply};
 use super::handle::Handle;
+use super::large_work::LargeWork;
+use super::recorder::Recorder;
+use crate::access::CurrentRules;
 
-pub(crate) use apps::AppSnapshot;
-pub(crate) use calls::Delivery;
-pub(crate) use history::{DismissError, RunOf};
-pub(crate) use latency::Selection;
-pub(super) use services::Runs;
+pub(crate) use apps::{AppSnapshot, Apps};
+pub(crate) use calls::{Attending, CallAnswer, Calling, Calls, Delivery};
+pub(crate) use cluster::{Cluster, KeyCommand, KeySettings, ViewRequest};
+pub(crate) use control::{Control, ReloadError, ReloadReply};
+pub(crate) use history::{DismissError, HistoryKeeper, RunOf};
+pub(crate) use latency::{Latency, Selection};
+pub(crate) use ledgers::{LedgerCommand, Ledgers};
+pub(crate) use lock_ledgers::LockLedgers;
+pub(crate) use locks::{Locking, Locks};
+pub(crate) use member_states::MemberStates;
+pub(crate) use rejoining::Rejoining;
+pub(crate) use resumption::Resumption;
 pub(crate) use services::{
-    Drain, SavedServices, ServiceFailure, Serving, Write, WriteError, WriteRequest,
+    Drain, SavedServices, ServiceFailure, Services, Serving, Write, WriteError, WriteRequest,
     address_candidates, is_local, local_or_loopback,
 };
-pub(crate) use shards::{ShardFailure, Worker};
-pub(crate) use tags::{TagFailure, TagState, TagStore};
+pub(crate) use shards::{ShardFailure, Shards, Worker};
+pub(crate) use tags::{TagFailure, TagKeeper, TagState, TagStore};
+pub(crate) use watchers::Watching;
 
-/// How a request for a lock or for shards relates to a restart of the agent.
-pub(crate) enum Resumption<S> {
-    /// The client will resume after a restart.
-    Later,
-    /// The client had a lease before the restart, which lasts `until` then.
-    Now { secret: S, until: Time },
+/// All features of one instance of the member, for the loop and the API.
+pub(crate) struct Features {
+    pub(crate) handle: Handle,
+    /// The access rules in effect.
+    pub(crate) rules: CurrentRules,
+    pub(crate) large_work: Rc<LargeWork>,
+    pub(crate) apps: Apps,
+    pub(crate) calls: Calls,
+    pub(crate) cluster: Cluster,
+    pub(crate) control: Control,
+    pub(crate) history: HistoryKeeper,
+    pub(crate) latency: Latency,
+    pub(crate) ledgers: Ledgers,
+    pub(crate) lock_ledgers: LockLedgers,
+    pub(crate) locks: Locks,
+    pub(crate) member_states: Rc<MemberStates>,
+    pub(crate) rejoining: Rejoining,
+    pub(crate) services: Services,
+    pub(crate) shards: Shards,
+    pub(crate) tags: TagKeeper,
 }
 
-impl<S> Resumption<S> {
-    /// The end of the lease that is resumed now.
-    pub(crate) fn until(&self) -> Option<Time> {
-        match self {
-            Resumption::Later => None,
-            Resumption::Now { until, .. } => Some(*until),
+impl Features {
+    pub(crate) fn new(handle: &Handle) -> Features {
+        let instance = handle.read(|node| node.identity().instance);
+        let recorder = Rc::new(RefCell::new(Recorder::new(instance)));
+        let (handle, recorder) = (|| handle.clone(), || Rc::clone(&recorder));
+        let rules = CurrentRules::default();
+        let large_work = Rc::new(LargeWork::new(handle()));
+        let apps = Apps::new(handle());
+        let locks = Locks::new(handle(), recorder());
+        let member_states = Rc::new(MemberStates::new(handle()));
+        let services = Services::new(handle(), recorder(), apps.clone(), rules.clone());
+        let shards = Shards::new(handle(), recorder());
+        let tags = TagKeeper::new(handle());
+        let sources = history::Sources {
+            catalog: Arc::clone(services.catalog()),
+            locks: locks.clone(),
+            shards: shards.clone(),
+            member_states: Rc::clone(&member_states),
+        };
+        Features {
+            handle: handle(),
+            calls: Calls::new(handle(), shards.clone()),
+            cluster: Cluster::new(handle()),
+            control: Control::new(handle(), services.clone(), tags.clone()),
+            history: HistoryKeeper::new(handle(), recorder(), sources, Rc::clone(&large_work)),
+            latency: Latency::new(handle()),
+            ledgers: Ledgers::new(handle()),
+            lock_ledgers: LockLedgers::new(handle()),
+            rejoining: Rejoining::new(handle()),
+            rules,
+            large_work,
+            apps,
+            locks,
+            member_states,
+            services,
+            shards,
+            tags,
         }
     }
-}
 
-impl Request {
-    /// Executes the command of a feature, and returns any other request.
-    pub(crate) fn offer_to_features(self, handle: &Handle, now: Time) -> Option<Request> {
-        let Request { command, answer } = self;
-        match command {
-            Command::App(command) => reply(&answer, command.apply(handle, now)),
-            Command::Calls(command) => handle
-                .feature::<calls::Calls>()
-                .execute(command, answer, handle, now),
-            Command::Ledgers(command) => handle
-                .feature::<ledgers::Ledgers>()
-                .execute(command, answer, handle, now),
-            Command::Locks(command) => handle
-                .feature::<locks::Locks>()
-                .execute(command, answer, handle, now),
-            Command::SetTag { .. }
-            | Command::RemoveTag { .. }
-            | Command::Join { .. }
-            | Command::Leave
-            | Command::ConfirmView
-            | Command::Remove { .. }
-            | Command::Protocols
-            | Command::Keys(_)
-            | Command::Recover { .. } => return Some(Request { command, answer }),
-        }
-        None
+    /// Passes the node's output to the clients that wait for it. Call it after each change of the
+    /// node.
+    pub(crate) fn deliver(&self) {
+        self.history.deliver();
+        self.services.deliver();
+        self.apps.deliver();
+        self.locks.deliver();
+        self.lock_ledgers.deliver();
+        self.shards.deliver();
+        self.calls.deliver();
+        self.ledgers.deliver();
+        self.latency.deliver();
     }
 }

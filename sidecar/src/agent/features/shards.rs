@@ -1,20 +1,22 @@
 //! Runs shard workers, and queries and watches shards, for local clients.
 
+use std::cell::{RefCell, RefMut};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::rc::Rc;
 
 use muster_swim::{
     Failure, Name, NewWorker, Node, ShardAnswer, ShardCause, ShardError, ShardQuery, ShardTicket,
     Time, Token, WorkerId, WorkerSecret, WorkerUpdate,
 };
-use smol::channel::{Receiver, Sender, bounded, unbounded};
+use smol::channel::{Receiver, Sender, unbounded};
 
-use super::Resumption;
+use super::resumption::Resumption;
 use super::tenures::{Deadline, Deadlines};
-use super::watchers::{Watch, Watchers};
-use crate::agent::command::{CommandError, Watching};
-use crate::agent::handle::{Feature, Handle};
-use crate::agent::trigger::Trigger;
+use super::watchers::{Watch, Watchers, Watching};
+use crate::agent::command_error::CommandError;
+use crate::agent::handle::Handle;
+use crate::agent::jobs::{Reply, Trigger};
+use crate::agent::recorder::Recorder;
 use crate::agent::{recorder, report};
 use crate::clock::Clock;
 use crate::history::{self, Kind, Lease};
@@ -43,18 +45,27 @@ type Result<T> = std::result::Result<T, ShardFailure>;
 
 /// A local worker. Dropping it gives up its shards.
 pub(crate) struct Worker {
-    _trigger: Arc<Trigger>,
+    _trigger: Trigger,
     pub(crate) id: WorkerId,
     pub(crate) name: String,
     pub(crate) updates: Receiver<WorkerUpdate>,
 }
 
-/// The clients that are workers, or that query or watch shards.
+/// Serves the clients that are workers, or that query or watch shards.
+#[derive(Clone)]
+pub(crate) struct Shards {
+    handle: Handle,
+    recorder: Rc<RefCell<Recorder>>,
+    state: Rc<RefCell<Clients>>,
+}
+
 #[derive(Default)]
-pub(super) struct Shards {
-    clients: BTreeMap<WorkerId, Client>,
-    queries: BTreeMap<ShardTicket, Sender<Result<ShardAnswer>>>,
+struct Clients {
+    workers: BTreeMap<WorkerId, Client>,
+    queries: BTreeMap<ShardTicket, Reply<Result<ShardAnswer>>>,
     watchers: Watchers,
+    /// Whether a worker has released shards since [`Shards::take_release`].
+    has_release: bool,
 }
 
 struct Client {
@@ -86,13 +97,13 @@ impl Client {
     }
 
     /// Records the loss of its shards, unless they were given up on purpose.
-    fn end(&mut self, cause: ShardCause, handle: &Handle) {
+    fn end(&mut self, cause: ShardCause, shards: &Shards) {
         let is_fault = !matches!(
             cause,
             ShardCause::Left | ShardCause::Leaving | ShardCause::Drained
         );
-        if let Some(lease) = self.lease(handle.clock()) {
-            let mut recorder = handle.recorder();
+        if let Some(lease) = self.lease(shards.handle.clock()) {
+            let mut recorder = shards.recorder();
             (lease.tokens.iter()).for_each(|token| recorder.leases.note_end(*token));
             if is_fault {
                 recorder.add_loss(lease, cause.as_str().into());
@@ -103,14 +114,35 @@ impl Client {
 }
 
 impl Shards {
-    pub(super) fn leases(&self, clock: &Clock) -> Vec<Lease> {
-        let clients = self.clients.values();
-        clients.filter_map(|client| client.lease(clock)).collect()
+    pub(super) fn new(handle: Handle, recorder: Rc<RefCell<Recorder>>) -> Shards {
+        Shards {
+            handle,
+            recorder,
+            state: Rc::default(),
+        }
     }
-}
 
-impl Feature for Shards {
-    fn deliver(&mut self, handle: &Handle) {
+    fn state(&self) -> RefMut<'_, Clients> {
+        self.state.borrow_mut()
+    }
+
+    fn recorder(&self) -> RefMut<'_, Recorder> {
+        self.recorder.borrow_mut()
+    }
+
+    /// The leases of the shards that local workers own.
+    pub(super) fn leases(&self) -> Vec<Lease> {
+        let lease = |client: &Client| client.lease(self.handle.clock());
+        self.state().workers.values().filter_map(lease).collect()
+    }
+
+    /// Whether a worker has released shards since the last call.
+    pub(super) fn take_release(&self) -> bool {
+        std::mem::take(&mut self.state().has_release)
+    }
+
+    pub(super) fn deliver(&self) {
+        let (handle, mut clients) = (&self.handle, self.state());
         while let Some((id, update)) = handle.change(Node::poll_worker) {
             if let WorkerUpdate::Lost(cause) = update {
                 handle.read(|node| {
@@ -119,7 +151,7 @@ impl Feature for Shards {
                     }
                 });
             }
-            if let Some(client) = self.clients.get_mut(&id) {
+            if let Some(client) = clients.workers.get_mut(&id) {
                 client.sent += 1;
                 if let WorkerUpdate::Held {
                     acquired,
@@ -128,7 +160,7 @@ impl Feature for Shards {
                     ..
                 } = &update
                 {
-                    let deadline = Deadline::renewed(*until, *lease, handle);
+                    let deadline = Deadline::renewed(*until, *lease, handle, &self.recorder);
                     match client
                         .deadlines
                         .as_mut()
@@ -139,32 +171,30 @@ impl Feature for Shards {
                     }
                     client.owned.extend(acquired.iter().copied());
                 } else if let WorkerUpdate::Lost(cause) = update {
-                    client.end(cause, handle);
+                    client.end(cause, self);
                 } else if update == WorkerUpdate::Left {
-                    client.end(ShardCause::Left, handle);
+                    client.end(ShardCause::Left, self);
                 }
                 let _ = client.updates.try_send(update);
             }
         }
         while let Some((ticket, answer)) = handle.change(Node::poll_shard_answer) {
-            if let Some(client) = self.queries.remove(&ticket) {
-                let _ = client.try_send(answer.map_err(ShardFailure::Shard));
+            if let Some(reply) = clients.queries.remove(&ticket) {
+                reply.send(Ok(answer.map_err(ShardFailure::Shard)));
             }
         }
         while let Some(change) = handle.change(Node::poll_shard_change) {
-            super::tenures::record_expired_shards(&change, handle);
+            super::tenures::record_expired_shards(&change, handle, &self.recorder);
             let event = handle.read(|node| shapes::shard_event(change, node, handle.clock()));
             let mut record = history::from_event(&event.event);
             (record.group, record.shards) = (Some(event.group.clone()), event.shards.clone());
-            handle.recorder().add(&record);
-            if self.watchers.clients > 0 {
+            self.recorder().add(&record);
+            if clients.watchers.clients > 0 {
                 handle.log().borrow_mut().publish_shards(event);
             }
         }
     }
-}
 
-impl Handle {
     /// Adds a worker to its group. `owned` has the shards of a worker that resumes.
     pub(crate) async fn join_group(
         &self,
@@ -173,21 +203,23 @@ impl Handle {
         owned: Vec<(u32, Token)>,
     ) -> Result<Worker> {
         new.is_resumable = resumption.is_some();
-        self.run_shard_job(move |handle, now| {
-            handle.check_running()?;
+        self.run_job(move |shards, now| {
+            shards.handle.check_running()?;
             let resumes_until = resumption.as_ref().and_then(Resumption::until);
             let id = match resumption {
-                Some(Resumption::Now { secret, until }) => {
-                    handle.change(|node| node.resume_worker(new, (&secret, until), &owned, now))
-                }
+                Some(Resumption::Now { secret, until }) => shards
+                    .handle
+                    .change(|node| node.resume_worker(new, (&secret, until), &owned, now)),
                 Some(Resumption::Later) | None => {
                     let mut nonce = [0; 8];
                     crate::agent::fill_random(&mut nonce)
                         .map_err(|error| ShardFailure::Random(error.to_string()))?;
-                    handle.change(|node| node.join_group(new, u64::from_le_bytes(nonce), now))
+                    shards
+                        .handle
+                        .change(|node| node.join_group(new, u64::from_le_bytes(nonce), now))
                 }
             };
-            Ok(handle.register_worker(id?, owned, resumes_until))
+            Ok(shards.register_worker(id?, owned, resumes_until))
         })
         .await
     }
@@ -199,7 +231,7 @@ impl Handle {
         resumes_until: Option<Time>,
     ) -> Worker {
         let (sender, updates) = unbounded();
-        let (group, name) = self.read(|node| {
+        let (group, name) = self.handle.read(|node| {
             let names = node.worker_names(id);
             names.map_or_else(Default::default, |of| (of.0.to_string(), of.1.to_string()))
         });
@@ -218,17 +250,18 @@ impl Handle {
             name: name.clone(),
             deadlines: deadline.map(Deadlines::new),
         };
-        self.feature::<Shards>().clients.insert(id, client);
+        self.state().workers.insert(id, client);
+        let shards = self.clone();
         Worker {
-            _trigger: self.on_drop(move |handle, now| {
-                let client = handle.feature::<Shards>().clients.remove(&id);
+            _trigger: self.handle.on_drop(move |handle, now| {
+                let client = shards.state().workers.remove(&id);
                 if let Some(mut client) = client {
                     let cause = match client.deadlines.is_some_and(|of| of.has_run_out(now)) {
                         true => ShardCause::NotRenewed,
                         false if handle.check_running().is_err() => ShardCause::Leaving,
                         false => ShardCause::Closed,
                     };
-                    client.end(cause, handle);
+                    client.end(cause, &shards);
                 }
                 handle.change(|node| node.close_worker(id, now));
             }),
@@ -241,55 +274,60 @@ impl Handle {
     /// Records that a worker has read its first `count` updates. This has no effect if there is a
     /// later one by the time that the loop runs it.
     pub(crate) fn note_worker_read(&self, id: WorkerId, count: u64) {
-        drop(self.on_drop(move |handle, now| {
-            let mut shards = handle.feature::<Shards>();
-            if let Some(client) = shards.clients.get_mut(&id).filter(|of| of.sent == count) {
+        let state = Rc::clone(&self.state);
+        self.handle.defer(move |handle, now| {
+            let mut shards = state.borrow_mut();
+            if let Some(client) = shards.workers.get_mut(&id).filter(|of| of.sent == count) {
                 if let Some(deadlines) = &mut client.deadlines {
                     deadlines.note_read();
                 }
                 handle.change(|node| node.note_worker_read(id, now));
             }
-        }));
+        });
     }
 
     /// Releases shards of a worker. This also works while the member is leaving.
-    pub(crate) async fn release_shards(
+    pub(crate) async fn release(
         &self,
         group: Name,
         id: WorkerId,
-        shards: Vec<(u32, Token)>,
+        released: Vec<(u32, Token)>,
     ) -> Result<()> {
-        self.run_shard_job(move |handle, now| {
-            handle.check_group(&group, id)?;
-            handle.change(|node| node.release_shards(id, &shards, now))?;
-            handle.note_released(id, &shards);
+        self.run_job(move |shards, now| {
+            shards.check_group(&group, id)?;
+            shards
+                .handle
+                .change(|node| node.release_shards(id, &released, now))?;
+            shards.note_released(id, &released);
             Ok(())
         })
         .await
     }
 
     /// Releases shards whose work has failed.
-    pub(crate) async fn fail_shards(
+    pub(crate) async fn fail(
         &self,
         group: Name,
         id: WorkerId,
         failed: Vec<(u32, Token, Failure)>,
     ) -> Result<()> {
-        self.run_shard_job(move |handle, now| {
-            handle.check_group(&group, id)?;
+        self.run_job(move |shards, now| {
+            shards.check_group(&group, id)?;
             let (count, first) = (failed.len(), failed.first().cloned());
             let released = Vec::from_iter(failed.iter().map(|of| (of.0, of.1)));
-            let shards = failed.iter().map(|(shard, ..)| *shard).collect();
-            handle.change(|node| node.fail_shards(id, failed, now))?;
-            handle.note_released(id, &released);
+            let numbers = failed.iter().map(|(shard, ..)| *shard).collect();
+            shards
+                .handle
+                .change(|node| node.fail_shards(id, failed, now))?;
+            shards.note_released(id, &released);
             if let Some((shard, _, failure)) = first {
-                let me = handle.read(|node| node.identity().name);
+                let me = shards.handle.read(|node| node.identity().name);
                 let mut record = recorder::own_report(Kind::ShardFailed, &me);
-                (record.group, record.shards) = (Some(group.to_string()), shards);
+                (record.group, record.shards) = (Some(group.to_string()), numbers);
                 record.tokens = released.iter().map(|(_, token)| token.0).collect();
                 record.cause = Some(failure.kind.as_str().into());
                 record.note = Some(failure.detail.clone()).filter(|note| !note.is_empty());
-                handle.recorder().add(&record);
+                shards.recorder().add(&record);
                 report::shards_failed(&group, (shard, count), &failure);
             }
             Ok(())
@@ -298,16 +336,16 @@ impl Handle {
     }
 
     /// Records that a worker has stopped for lack of a renewal, unless its end is known.
-    pub(crate) fn record_lost_shards(&self, group: &Name, id: WorkerId) -> Result<()> {
+    pub(crate) fn record_loss(&self, group: &Name, id: WorkerId) -> Result<()> {
         self.check_group(group, id)?;
-        if let Some(client) = self.feature::<Shards>().clients.get_mut(&id) {
+        if let Some(client) = self.state().workers.get_mut(&id) {
             client.end(ShardCause::NotRenewed, self);
         }
         Ok(())
     }
 
     fn note_released(&self, id: WorkerId, released: &[(u32, Token)]) {
-        if let Some(client) = self.feature::<Shards>().clients.get_mut(&id) {
+        if let Some(client) = self.state().workers.get_mut(&id) {
             for (shard, token) in released {
                 if client.owned.get(shard) == Some(token) {
                     client.owned.remove(shard);
@@ -315,45 +353,48 @@ impl Handle {
                 }
             }
         }
-        self.forward_calls_to_released_shards();
+        self.state().has_release = true;
     }
 
     /// The shards that a worker has not released.
-    pub(crate) fn owned_shards(&self, id: WorkerId) -> BTreeSet<u32> {
-        let shards = self.feature::<Shards>();
-        let owned = shards.clients.get(&id).map(|client| client.owned.keys());
+    pub(crate) fn owned(&self, id: WorkerId) -> BTreeSet<u32> {
+        let shards = self.state();
+        let owned = shards.workers.get(&id).map(|client| client.owned.keys());
         owned.into_iter().flatten().copied().collect()
     }
 
     pub(super) fn has_released(&self, id: WorkerId, shard: u32) -> bool {
-        let shards = self.feature::<Shards>();
-        (shards.clients.get(&id)).is_some_and(|client| !client.owned.contains_key(&shard))
+        let shards = self.state();
+        (shards.workers.get(&id)).is_some_and(|client| !client.owned.contains_key(&shard))
     }
 
     /// Revokes all shards of a worker.
     pub(crate) async fn leave_group(&self, group: Name, id: WorkerId) -> Result<()> {
-        self.run_shard_job(move |handle, now| {
-            handle.check_group(&group, id)?;
-            Ok(handle.change(|node| node.leave_group(id, now))?)
+        self.run_job(move |shards, now| {
+            shards.check_group(&group, id)?;
+            Ok(shards.handle.change(|node| node.leave_group(id, now))?)
         })
         .await
     }
 
     fn check_group(&self, group: &Name, id: WorkerId) -> Result<()> {
-        match self.read(|node| node.worker_names(id).is_some_and(|(of, _)| of == group)) {
+        match self
+            .handle
+            .read(|node| node.worker_names(id).is_some_and(|(of, _)| of == group))
+        {
             true => Ok(()),
             false => Err(ShardError::NoSuchWorker.into()),
         }
     }
 
     /// Sends a query to the coordinator, and waits for the answer.
-    pub(crate) async fn query_shards(&self, query: ShardQuery) -> Result<ShardAnswer> {
+    pub(crate) async fn query(&self, query: ShardQuery) -> Result<ShardAnswer> {
         self.ask_coordinator(|node, now| node.query_shards(query, now))
             .await
     }
 
     /// The same, including which shards are failing.
-    pub(crate) async fn inspect_shards(&self, query: ShardQuery) -> Result<ShardAnswer> {
+    pub(crate) async fn inspect(&self, query: ShardQuery) -> Result<ShardAnswer> {
         self.ask_coordinator(|node, now| node.inspect_shards(query, now))
             .await
     }
@@ -362,43 +403,47 @@ impl Handle {
         &self,
         ask: impl FnOnce(&mut Node, Time) -> ShardTicket + 'static,
     ) -> Result<ShardAnswer> {
-        let (sender, answer) = bounded(1);
-        self.run_shard_job(move |handle, now| {
+        let state = Rc::clone(&self.state);
+        let start = move |handle: &Handle, reply, now| {
             handle.check_running()?;
             let ticket = handle.change(|node| ask(node, now));
-            handle.feature::<Shards>().queries.insert(ticket, sender);
+            state.borrow_mut().queries.insert(ticket, reply);
             Ok(())
-        })
-        .await?;
-        answer.recv().await.map_err(|_| CommandError::Stopping)?
+        };
+        self.handle.start_in_loop(start).await?
     }
 
     /// Enables shard events until the returned guard is dropped.
-    pub(crate) async fn watch_shards(&self) -> Result<Watching> {
-        self.run_shard_job(|handle, now| {
-            handle.check_running()?;
-            handle.change_shard_watchers(|of| of.clients += 1, now);
-            let unwatch =
-                |handle: &Handle, now| handle.change_shard_watchers(|of| of.clients -= 1, now);
-            Ok(Watching(handle.on_drop(unwatch)))
+    pub(crate) async fn watch(&self) -> Result<Watching> {
+        self.run_job(|shards, now| {
+            shards.handle.check_running()?;
+            shards.change_watchers(|of| of.clients += 1, now);
+            let watched = shards.clone();
+            let _trigger = shards.handle.on_drop(move |_, now| {
+                watched.change_watchers(|of| of.clients -= 1, now);
+            });
+            Ok(Watching { _trigger })
         })
         .await
     }
 
     /// Sets whether shards are watched for the history.
-    pub(super) fn record_shards(&self, is_wanted: bool, now: Time) {
-        self.change_shard_watchers(|of| of.has_history = is_wanted, now);
+    pub(super) fn record_changes(&self, is_wanted: bool, now: Time) {
+        self.change_watchers(|of| of.has_history = is_wanted, now);
     }
 
-    fn change_shard_watchers(&self, change: impl FnOnce(&mut Watchers), now: Time) {
-        let watchers = &mut self.feature::<Shards>().watchers;
-        watchers.change(change, &WATCH, (self, now));
+    fn change_watchers(&self, change: impl FnOnce(&mut Watchers), now: Time) {
+        let watchers = &mut self.state().watchers;
+        watchers.change(change, &WATCH, (&self.handle, now));
     }
 
-    async fn run_shard_job<T: 'static>(
+    async fn run_job<T: 'static>(
         &self,
-        job: impl FnOnce(&Handle, Time) -> Result<T> + 'static,
+        job: impl FnOnce(&Shards, Time) -> Result<T> + 'static,
     ) -> Result<T> {
-        self.run_in_loop(|handle, now| Ok(job(handle, now))).await?
+        let shards = self.clone();
+        self.handle
+            .run_in_loop(move |_, now| Ok(job(&shards, now)))
+            .await?
     }
 }

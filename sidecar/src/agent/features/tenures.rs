@@ -2,7 +2,9 @@
 //! own agent knows that best, or that agent's next instance. The coordinator speaks for a holder
 //! whose agent is silent.
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::rc::Rc;
 use std::time::Duration;
 
 use muster_swim::{
@@ -11,12 +13,13 @@ use muster_swim::{
 };
 
 use crate::agent::handle::Handle;
-use crate::agent::recorder::{own_record, own_report};
+use crate::agent::recorder::{Recorder, own_record, own_report};
 use crate::clock::Clock;
 use crate::history::{Cause, Kind, Lease, Millis, Record};
 
-#[derive(Default)]
 pub(super) struct Tenures {
+    handle: Handle,
+    recorder: Rc<RefCell<Recorder>>,
     local: BTreeMap<LockId, Local>,
     /// While all locks are watched, their holders.
     holders: BTreeMap<Name, Holder>,
@@ -74,8 +77,13 @@ impl Deadline {
     }
 
     /// That of a grant or a renewal.
-    pub(super) fn renewed(until: Time, lease: Duration, handle: &Handle) -> Deadline {
-        handle.recorder().leases.note_renewal();
+    pub(super) fn renewed(
+        until: Time,
+        lease: Duration,
+        handle: &Handle,
+        recorder: &RefCell<Recorder>,
+    ) -> Deadline {
+        recorder.borrow_mut().leases.note_renewal();
         Deadline::new(until, handle.read(|node| node.grace_of(lease)))
     }
 
@@ -102,24 +110,6 @@ fn uptime(time: Time, clock: &Clock) -> Millis {
     Millis::try_from(clock.boot_time(time).as_millis()).unwrap_or(Millis::MAX)
 }
 
-impl Handle {
-    /// How long a lock from before this agent's restart has been held, or zero if that is unknown.
-    pub(super) fn inherited_age(&self, name: &Name, now: Time) -> Duration {
-        let since = self.recorder().leases.granted(name.as_str());
-        let age = since.map(|since| uptime(now, self.clock()).saturating_sub(since));
-        Duration::from_millis(age.unwrap_or(0))
-    }
-
-    /// Leaves permanently. That ends all leases, so one that a slow program lets expire is no loss.
-    pub(in crate::agent) fn retire(&self, now: Time) {
-        let me = self.read(Node::me);
-        let mut record = own_report(Kind::MemberRetired, &me.name);
-        record.instance = Some(me.instance.0);
-        self.recorder().add(&record);
-        self.change(|node| node.retire(now));
-    }
-}
-
 struct Holder {
     token: Token,
     member: Name,
@@ -127,6 +117,23 @@ struct Holder {
 }
 
 impl Tenures {
+    pub(super) fn new(handle: Handle, recorder: Rc<RefCell<Recorder>>) -> Tenures {
+        Tenures {
+            handle,
+            recorder,
+            local: BTreeMap::new(),
+            holders: BTreeMap::new(),
+            is_watching: false,
+        }
+    }
+
+    /// How long a lock from before this agent's restart has been held, or zero if that is unknown.
+    pub(super) fn inherited_age(&self, name: &Name, now: Time) -> Duration {
+        let since = self.recorder.borrow_mut().leases.granted(name.as_str());
+        let age = since.map(|since| uptime(now, self.handle.clock()).saturating_sub(since));
+        Duration::from_millis(age.unwrap_or(0))
+    }
+
     pub(super) fn open(&mut self, id: LockId, name: Name) {
         self.local.insert(
             id,
@@ -139,9 +146,13 @@ impl Tenures {
     }
 
     /// The program has held the lock under this agent's previous instance.
-    pub(super) fn resume(&mut self, id: LockId, until: Time, handle: &Handle) {
+    pub(super) fn resume(&mut self, id: LockId, until: Time) {
         if let Some(local) = self.local.get_mut(&id)
-            && let Some(lease) = handle.recorder().leases.resume(local.name.as_str(), None)
+            && let Some(lease) = self
+                .recorder
+                .borrow_mut()
+                .leases
+                .resume(local.name.as_str(), None)
         {
             let deadlines = Deadlines::new(Deadline::resumed(until, &lease));
             local.hold = lease.tokens.first().map(|token| (Token(*token), deadlines));
@@ -149,32 +160,32 @@ impl Tenures {
         }
     }
 
-    fn remove(&mut self, id: LockId, handle: &Handle) -> Option<Local> {
+    fn remove(&mut self, id: LockId) -> Option<Local> {
         let local = self.local.remove(&id)?;
         if let Some((token, _)) = local.hold {
-            handle.recorder().leases.note_end(token.0);
+            self.recorder.borrow_mut().leases.note_end(token.0);
         }
         Some(local)
     }
 
     /// An agent that was paused learns of the loss only from the program's exit.
-    pub(super) fn close(&mut self, id: LockId, handle: &Handle, now: Time) {
-        if let Some(local) = self.remove(id, handle)
+    pub(super) fn close(&mut self, id: LockId, now: Time) {
+        if let Some(local) = self.remove(id)
             && local.hold.is_some_and(|(_, of)| of.has_run_out(now))
         {
-            local.record_loss(LostCause::NotRenewed, handle);
+            local.record_loss(LostCause::NotRenewed, self);
         }
     }
 
     /// The holder has stopped its work, because a renewal has not reached it in time.
-    pub(super) fn lose(&mut self, name: &Name, token: Token, handle: &Handle) {
+    pub(super) fn lose(&mut self, name: &Name, token: Token) {
         let is_it = |of: &Local| of.name == *name && of.hold.is_some_and(|(own, _)| own == token);
         let id = self
             .local
             .iter()
             .find_map(|(id, of)| is_it(of).then_some(*id));
-        if let Some(local) = id.and_then(|id| self.remove(id, handle)) {
-            local.record_loss(LostCause::NotRenewed, handle);
+        if let Some(local) = id.and_then(|id| self.remove(id)) {
+            local.record_loss(LostCause::NotRenewed, self);
         }
     }
 
@@ -191,7 +202,7 @@ impl Tenures {
         }
     }
 
-    pub(super) fn follow(&mut self, update: &LockUpdate, handle: &Handle) {
+    pub(super) fn follow(&mut self, update: &LockUpdate) {
         match update {
             LockUpdate::Held {
                 lock,
@@ -199,7 +210,7 @@ impl Tenures {
                 until,
                 lease,
             } => {
-                let deadline = Deadline::renewed(*until, *lease, handle);
+                let deadline = Deadline::renewed(*until, *lease, &self.handle, &self.recorder);
                 match self.local.get_mut(lock) {
                     Some(Local {
                         hold: Some((_, deadlines)),
@@ -207,7 +218,7 @@ impl Tenures {
                     }) => deadlines.offered = Some(deadline),
                     Some(local) => {
                         local.hold = Some((*token, Deadlines::new(deadline)));
-                        local.since = Some(uptime(handle.clock().now(), handle.clock()));
+                        local.since = Some(uptime(self.handle.clock().now(), self.handle.clock()));
                     }
                     None => {}
                 }
@@ -215,19 +226,19 @@ impl Tenures {
             // An operator has ended the others.
             LockUpdate::Lost { lock, cause } => {
                 let is_fault = !matches!(cause, LostCause::Taken | LostCause::Leaving);
-                if let Some(local) = self.remove(*lock, handle).filter(|_| is_fault) {
-                    local.record_loss(*cause, handle);
+                if let Some(local) = self.remove(*lock).filter(|_| is_fault) {
+                    local.record_loss(*cause, self);
                 }
             }
-            LockUpdate::Changed(change) => self.on_change(change, handle),
+            LockUpdate::Changed(change) => self.on_change(change),
             LockUpdate::Waits { .. } | LockUpdate::Refused { .. } => {}
         }
     }
 
-    pub(super) fn fail(&mut self, token: Token, failure: &Failure, handle: &Handle) {
+    pub(super) fn fail(&mut self, token: Token, failure: &Failure) {
         let mut held = self.local.values();
         if let Some(local) = held.find(|of| of.hold.is_some_and(|(own, _)| own == token)) {
-            let me = handle.read(|node| node.identity().name);
+            let me = self.handle.read(|node| node.identity().name);
             let mut record = record_of(
                 Kind::LockFailed,
                 (&local.name, token),
@@ -235,13 +246,13 @@ impl Tenures {
                 failure.kind.as_str().into(),
             );
             record.note = Some(failure.detail.clone()).filter(|note| !note.is_empty());
-            handle.recorder().add(&record);
+            self.recorder.borrow_mut().add(&record);
         }
     }
 
     /// The initial state of the watch is not reported as changes.
-    pub(super) fn follow_watch(&mut self, handle: &Handle) {
-        handle.read(|node| {
+    pub(super) fn follow_watch(&mut self) {
+        self.handle.read(|node| {
             let held = node.watched_locks();
             if std::mem::replace(&mut self.is_watching, held.is_some()) != self.is_watching {
                 let holder = |held: LockChange| (held.name.clone(), Holder::of(&held, node));
@@ -250,14 +261,14 @@ impl Tenures {
         });
     }
 
-    fn on_change(&mut self, change: &LockChange, handle: &Handle) {
-        let holder = handle.read(|node| Holder::of(change, node));
+    fn on_change(&mut self, change: &LockChange) {
+        let holder = self.handle.read(|node| Holder::of(change, node));
         let ended = match change.is_held {
             true => self.holders.insert(change.name.clone(), holder),
             false => self.holders.remove(&change.name),
         };
-        if let Some(ended) = ended.filter(|of| of.has_expired(&change.name, handle)) {
-            handle.recorder().add(&record_of(
+        if let Some(ended) = ended.filter(|of| of.has_expired(&change.name, self)) {
+            self.recorder.borrow_mut().add(&record_of(
                 Kind::LockLost,
                 (&change.name, ended.token),
                 &ended.member,
@@ -278,9 +289,12 @@ impl Local {
         })
     }
 
-    fn record_loss(&self, cause: LostCause, handle: &Handle) {
-        if let Some(lease) = self.lease(handle.clock()) {
-            handle.recorder().add_loss(lease, cause.as_str().into());
+    fn record_loss(&self, cause: LostCause, tenures: &Tenures) {
+        if let Some(lease) = self.lease(tenures.handle.clock()) {
+            tenures
+                .recorder
+                .borrow_mut()
+                .add_loss(lease, cause.as_str().into());
         }
     }
 }
@@ -295,10 +309,13 @@ impl Holder {
     }
 
     /// Whether this member is the coordinator, and knows that the holder has not released its lock.
-    fn has_expired(&self, name: &Name, handle: &Handle) -> bool {
+    fn has_expired(&self, name: &Name, tenures: &Tenures) -> bool {
+        let Tenures {
+            handle, recorder, ..
+        } = tenures;
         handle.read(|node| match node.lock_cause(name, self.token) {
             // An operator has ended it, and its program has taken long to stop.
-            _ if has_retired(&self.member, node, handle) => false,
+            _ if has_retired(&self.member, node, recorder) => false,
             Some(cause) => cause == LostCause::NotRenewed,
             // It has not reported to this coordinator. If its agent still runs, that one tells.
             None => {
@@ -314,8 +331,12 @@ impl Holder {
     }
 }
 
-fn has_retired(name: &Name, node: &Node, handle: &Handle) -> bool {
-    let retired = handle.recorder().store.troubles.retirement(name.as_str());
+fn has_retired(name: &Name, node: &Node, recorder: &RefCell<Recorder>) -> bool {
+    let retired = recorder
+        .borrow_mut()
+        .store
+        .troubles
+        .retirement(name.as_str());
     retired.is_some_and(|instance| {
         (node.member(name.as_str())).is_none_or(|of| of.instance.0 == instance)
     })
@@ -333,13 +354,17 @@ fn record_of(kind: Kind, (lock, token): (&Name, Token), member: &Name, cause: Ca
 }
 
 /// Speaks for the owner of shards whose agent is gone, or has restarted.
-pub(super) fn record_expired_shards(change: &ShardChange, handle: &Handle) {
+pub(super) fn record_expired_shards(
+    change: &ShardChange,
+    handle: &Handle,
+    recorder: &RefCell<Recorder>,
+) {
     let (member, now) = (&change.owner.member, handle.clock().now());
     let is_untold = handle.read(|node| {
         let is_gone =
-            |of: MemberInfo| is_absent(&of) || handle.recorder().has_restarted(member, now);
+            |of: MemberInfo| is_absent(&of) || recorder.borrow_mut().has_restarted(member, now);
         node.has_shard_expired(change)
-            && !has_retired(member, node, handle)
+            && !has_retired(member, node, recorder)
             && node.member(member.as_str()).is_some_and(is_gone)
     });
     if is_untold {
@@ -347,6 +372,6 @@ pub(super) fn record_expired_shards(change: &ShardChange, handle: &Handle) {
         (record.group, record.shards) = (Some(change.group.to_string()), change.shards.clone());
         record.tokens = vec![change.owner.token.0];
         record.cause = Some(Cause::NotRenewed);
-        handle.recorder().add(&record);
+        recorder.borrow_mut().add(&record);
     }
 }

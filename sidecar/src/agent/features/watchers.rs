@@ -5,9 +5,16 @@ use std::time::Duration;
 use muster_swim::{Node, Time};
 
 use crate::agent::handle::Handle;
+use crate::agent::jobs::Trigger;
 
 /// For the history alone, the coordinator is polled at most this often.
 const HISTORY_INTERVAL: Duration = Duration::from_millis(250);
+
+/// A subscription to the events of locks or shards. Dropping it ends the subscription.
+#[derive(Debug)]
+pub(crate) struct Watching {
+    pub(super) _trigger: Trigger,
+}
 
 /// The methods of the node that control one kind of watch.
 pub(super) struct Watch {

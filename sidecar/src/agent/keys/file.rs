@@ -9,10 +9,10 @@ use muster_swim::Keyring;
 use rustix::fs::{FlockOperation, OFlags, flock};
 use rustix::io::Errno;
 use rustix::process::geteuid;
-use tempfile::NamedTempFile;
 use zeroize::Zeroizing;
 
 use super::{KeyFileError, Parsed, parse};
+use crate::atomic_file::{self, Draft};
 use crate::clock::Clock;
 
 /// The size limit, ample for eight keys and some comments.
@@ -95,41 +95,34 @@ fn kind(kind: FileType) -> &'static str {
 /// The file's path with symbolic links resolved, and its directory.
 pub(crate) fn resolve(path: &Path) -> (PathBuf, PathBuf) {
     let path = fs::canonicalize(path).unwrap_or_else(|_| path.into());
-    let folder = path
-        .parent()
-        .filter(|folder| !folder.as_os_str().is_empty());
-    let folder = folder.unwrap_or(Path::new(".")).to_owned();
+    let folder = atomic_file::directory_of(&path).to_owned();
     (path, folder)
 }
 
 /// Replaces a key file atomically. Blocks.
 pub(crate) fn replace(path: &Path, text: &str) -> io::Result<()> {
-    let (path, folder) = resolve(path);
-    let mut file = create_temp_file(&folder)?;
+    let (path, _) = resolve(path);
+    let draft = locked_draft(&path)?;
     if let Ok(before) = fs::metadata(&path) {
-        copy_ownership(file.as_file(), &before)?;
+        copy_ownership(draft.file(), &before)?;
     }
-    file.write_all(text.as_bytes())?;
-    file.as_file().sync_all()?;
-    let folder = File::open(folder);
-    file.persist(&path)?;
+    draft.file().write_all(text.as_bytes())?;
+    draft.file().sync_all()?;
+    draft.publish()?;
     // The file has been replaced, so a failure to sync the directory is not reported.
-    let _ = folder.and_then(|folder| folder.sync_all());
+    let _ = atomic_file::sync_directory_of(&path);
     Ok(())
 }
 
 /// Creates a temporary file and locks it. An unlocked one is therefore known to be stale.
-fn create_temp_file(folder: &Path) -> io::Result<NamedTempFile> {
+fn locked_draft(path: &Path) -> io::Result<Draft> {
     loop {
-        let file = tempfile::Builder::new()
-            .prefix(TEMP_PREFIX)
-            .permissions(fs::Permissions::from_mode(0o600))
-            .tempfile_in(folder)?;
+        let draft = Draft::shared(path, TEMP_PREFIX)?;
         // Another agent's cleanup may have found the file before it was locked. On a file system
         // without locks, no cleanup happens.
-        let locked = flock(file.as_file(), FlockOperation::NonBlockingLockExclusive);
-        if locked != Err(Errno::WOULDBLOCK) && file.as_file().metadata()?.nlink() > 0 {
-            return Ok(file);
+        let locked = flock(draft.file(), FlockOperation::NonBlockingLockExclusive);
+        if locked != Err(Errno::WOULDBLOCK) && draft.file().metadata()?.nlink() > 0 {
+            return Ok(draft);
         }
     }
 }

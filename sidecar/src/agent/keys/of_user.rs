@@ -6,13 +6,15 @@
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Read, Write};
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 use muster_swim::{Key, Keyring};
 use rustix::fs::OFlags;
 use rustix::process::geteuid;
 use zeroize::Zeroizing;
+
+use crate::atomic_file::Draft;
 
 const DIRECTORY: &str = "/dev/shm";
 
@@ -55,16 +57,12 @@ impl UserKey {
         if fs::symlink_metadata(&self.path).is_ok() {
             return Ok(());
         }
-        let mut file = tempfile::Builder::new()
-            .permissions(fs::Permissions::from_mode(0o600))
-            .tempfile_in(self.path.parent().unwrap_or(Path::new(DIRECTORY)))?;
-        file.write_all(self.key.reveal().as_bytes())?;
-        match file.persist_noclobber(&self.path) {
-            Err(failure) if failure.error.kind() != io::ErrorKind::AlreadyExists => {
-                Err(failure.error)
-            }
+        let draft = Draft::shared(&self.path, ".muster-")?;
+        draft.file().write_all(self.key.reveal().as_bytes())?;
+        match draft.publish_new() {
             // Another agent may have been faster.
-            Ok(_) | Err(_) => Ok(()),
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(()),
+            result => result,
         }
     }
 
@@ -94,6 +92,8 @@ fn read(path: &Path, user: u32) -> io::Result<Key> {
 
 #[cfg(test)]
 mod tests {
+    use std::os::unix::fs::PermissionsExt;
+
     use super::*;
 
     fn load(directory: &Path, user: u32) -> UserKey {

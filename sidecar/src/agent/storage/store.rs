@@ -11,10 +11,10 @@ use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
 
 use super::super::generate_voter_key;
-use super::MemoryError;
 use super::backend::FileBackend;
 use super::database::Database;
 use super::image::{self, BASE_FORMAT, FILE_BYTES, Header, NEWEST_FORMAT, Unreadable};
+use super::{MemoryError, StoreMetrics};
 
 /// The database.
 const FILE: &str = "voter.redb";
@@ -33,7 +33,7 @@ pub(crate) struct Store {
     /// The header of a replacement, before its first write.
     header: Header,
     database: Database,
-    found_format: u64,
+    metrics: StoreMetrics,
     /// Dropped last, so that no other agent opens the database before it is closed.
     _lock: ProcessLocal<File>,
 }
@@ -88,7 +88,7 @@ impl Store {
                 ..contents.header.clone()
             },
             database: opened,
-            found_format: contents.header.format,
+            metrics: StoreMetrics::of(dir.join(FILE)),
             _lock: lock,
         };
         let reread = store.database.contents().map_err(io::Error::other);
@@ -145,9 +145,8 @@ impl Store {
         }
     }
 
-    /// The format in which the previous process has left the directory.
-    pub(crate) fn found_format(&self) -> u64 {
-        self.found_format
+    pub(crate) fn metrics(&self) -> StoreMetrics {
+        self.metrics.clone()
     }
 
     /// The data directory.

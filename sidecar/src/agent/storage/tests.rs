@@ -497,9 +497,10 @@ fn submit(writer: &mut Writer, ticket: SaveTicket, writes: Vec<Write>, is_whole:
 fn staged_writes_share_one_commit_and_are_flushed_on_close() {
     let (_folder, dir) = place();
     let (inputs, answers) = bounded(5000);
-    let mut writer = Writer::start(opened(&dir).0, inputs).expect("a thread");
+    let store = opened(&dir).0;
     let mut registry = prometheus_client::registry::Registry::default();
-    registry.register("saves", "", writer.metrics().saves);
+    registry.register("saves", "", store.metrics().saves);
+    let mut writer = Writer::start(store, inputs).expect("a thread");
     for number in 0..5000 {
         writer.stage(SaveTicket(number), Vec::new(), false);
         std::thread::yield_now();

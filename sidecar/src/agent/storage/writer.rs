@@ -22,7 +22,6 @@ pub(in crate::agent) struct Writer {
     /// The writes since the last [`Writer::submit`].
     staged: Vec<QueuedWrite>,
     ended: channel::Receiver<()>,
-    metrics: StoreMetrics,
 }
 
 struct QueuedWrite {
@@ -37,10 +36,9 @@ impl Writer {
     pub(in crate::agent) fn start(mut store: Store, inputs: Sender<Input>) -> io::Result<Writer> {
         let (queue, incoming) = mpsc::channel();
         let (end, ended) = channel::bounded(1);
-        let metrics = StoreMetrics::of(store.file());
-        let thread_metrics = metrics.clone();
+        let metrics = store.metrics();
         let work = move || {
-            save_all(&mut store, &incoming, &inputs, &thread_metrics);
+            save_all(&mut store, &incoming, &inputs, &metrics);
             // Release the directory's lock before signalling completion.
             drop((store, end));
         };
@@ -51,12 +49,7 @@ impl Writer {
             queue,
             staged: Vec::new(),
             ended,
-            metrics,
         })
-    }
-
-    pub(in crate::agent) fn metrics(&self) -> StoreMetrics {
-        self.metrics.clone()
     }
 
     /// Adds a write to the next group. After a failure, only one with the whole state can succeed.

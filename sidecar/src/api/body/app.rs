@@ -10,7 +10,7 @@ use muster_swim::Attachment;
 use smol::Timer;
 
 use crate::agent::events::ReaderId;
-use crate::agent::{AppSnapshot, Handle, ProcessWatch, Serving};
+use crate::agent::{AppSnapshot, Apps, Features, Handle, ProcessWatch, Serving};
 use crate::api::request::app_resume;
 use crate::api::state::Stopping;
 use crate::api::state::secrets::Secrets;
@@ -23,6 +23,7 @@ use crate::shapes::{self, App, AttachedLine};
 /// process exits, or if the client disconnects and this body is dropped.
 pub(crate) struct AttachedBody {
     handle: Handle,
+    apps: Apps,
     member: String,
     name: String,
     attachment: u64,
@@ -47,15 +48,17 @@ pub(crate) struct AttachedBody {
 
 impl AttachedBody {
     pub(crate) fn new(
-        handle: &Handle,
+        features: &Features,
         (serving, spec): (Serving, Option<ServiceSpec>),
         process: Option<ProcessWatch>,
         secrets: Option<Rc<Secrets>>,
         keep_alive_interval: Duration,
         stopping: Stopping,
     ) -> AttachedBody {
+        let handle = &features.handle;
         AttachedBody {
             handle: handle.clone(),
+            apps: features.apps.clone(),
             member: handle.read(|node| node.identity().name.to_string()),
             name: serving.attached.app().to_owned(),
             attachment: serving.attached.attachment().0,
@@ -106,7 +109,7 @@ impl AttachedBody {
             .borrow_mut()
             .wait(self.reader, context.waker());
         if let Some(snapshot) = &self.snapshot {
-            self.handle.watch_app(&self.name, snapshot, context.waker());
+            self.apps.watch(&self.name, snapshot, context.waker());
         }
         let ended = |process: &mut ProcessWatch| process.poll_exit(context).is_ready();
         if self.process.as_mut().is_some_and(ended) {

@@ -8,7 +8,7 @@ use hyper::body::{Body, Incoming};
 use muster_client::shapes::{AnswerLine, AnswerReceipt};
 use muster_swim::{ConsumerId, OfferError, OfferId};
 
-use crate::agent::{CallCommand, Command, Handle};
+use crate::agent::{CallAnswer, Calls};
 use crate::api::error::{ApiError, Kind};
 
 /// The maximum length of a line. An answer is up to 64 KiB, and each byte may be escaped.
@@ -16,7 +16,7 @@ const LINE_BYTES: usize = 512 * 1024;
 
 /// The answers on one connection. They are applied one at a time, in order.
 pub(crate) struct InboxAnswers {
-    handle: Handle,
+    calls: Calls,
     consumer: ConsumerId,
     /// `None` before the server has passed it on, and after its end.
     body: Option<Incoming>,
@@ -37,9 +37,9 @@ pub(crate) enum Answered {
 }
 
 impl InboxAnswers {
-    pub(crate) fn new(handle: Handle, consumer: ConsumerId) -> InboxAnswers {
+    pub(crate) fn new(calls: Calls, consumer: ConsumerId) -> InboxAnswers {
         InboxAnswers {
-            handle,
+            calls,
             consumer,
             body: None,
             received: Vec::new(),
@@ -61,13 +61,9 @@ impl InboxAnswers {
                 return Poll::Ready(Answered::Receipt(receipt));
             }
             match self.take_line() {
-                Ok(Some((id, command))) => {
-                    self.applying = Some(Box::pin(apply(
-                        self.handle.clone(),
-                        self.consumer,
-                        id,
-                        command,
-                    )));
+                Ok(Some(answer)) => {
+                    self.applying =
+                        Some(Box::pin(apply(self.calls.clone(), self.consumer, answer)));
                     continue;
                 }
                 Ok(None) => {}
@@ -89,7 +85,7 @@ impl InboxAnswers {
         }
     }
 
-    fn take_line(&mut self) -> Result<Option<(u64, CallCommand)>, ApiError> {
+    fn take_line(&mut self) -> Result<Option<CallAnswer>, ApiError> {
         let rest = &self.received[self.searched..];
         let end = rest.iter().position(|byte| *byte == b'\n');
         self.searched += end.unwrap_or(rest.len());
@@ -107,7 +103,7 @@ impl InboxAnswers {
     }
 }
 
-fn parse(line: &[u8]) -> Result<(u64, CallCommand), ApiError> {
+fn parse(line: &[u8]) -> Result<CallAnswer, ApiError> {
     let line: AnswerLine = serde_json::from_slice(line)
         .map_err(|error| ApiError::invalid(format!("invalid answer: {error}")))?;
     let body = match (line.body, line.body_base64) {
@@ -120,23 +116,18 @@ fn parse(line: &[u8]) -> Result<(u64, CallCommand), ApiError> {
             ));
         }
     };
-    let command = CallCommand::Answer {
+    Ok(CallAnswer {
         offer: OfferId(line.id),
         status: line.status,
         body,
-    };
-    Ok((line.id, command))
+    })
 }
 
 /// An inbox answers only the calls that it has received.
-async fn apply(
-    handle: Handle,
-    consumer: ConsumerId,
-    id: u64,
-    command: CallCommand,
-) -> AnswerReceipt {
-    let applied = match handle.read(|node| node.call_consumer(OfferId(id))) == Some(consumer) {
-        true => handle.command(Command::Calls(command)).await,
+async fn apply(calls: Calls, consumer: ConsumerId, answer: CallAnswer) -> AnswerReceipt {
+    let OfferId(id) = answer.offer;
+    let applied = match calls.consumer_of(answer.offer) == Some(consumer) {
+        true => calls.answer(answer).await,
         false => Err(OfferError::Gone.into()),
     };
     receipt(Some(id), applied.err().map(ApiError::from))

@@ -12,7 +12,7 @@ use smol::Timer;
 use smol::channel::Receiver;
 use smol::stream::Stream;
 
-use crate::agent::{CommandError, Resumption};
+use crate::agent::{CommandError, Handle, Resumption};
 use crate::api::error::ApiError;
 use crate::api::listener::ReadCheck;
 use crate::api::request::client_clock::ClientClock;
@@ -222,6 +222,13 @@ impl<L: Lease> LeaseStream<L> {
             Effect::Finished => self.is_finished = true,
         }
     }
+}
+
+/// The part of a lease in which the holder of a lock or shard stops.
+pub(super) fn grace_ms(handle: &Handle, lease_ms: Option<u64>) -> Option<u64> {
+    let lease = Duration::from_millis(lease_ms?);
+    let grace = handle.read(|node| node.grace_of(lease));
+    u64::try_from(grace.as_millis()).ok()
 }
 
 #[cfg(test)]

@@ -9,8 +9,8 @@ use muster_swim::{LockSecret, LockUpdate};
 use smol::channel::Receiver;
 
 use super::call::line;
-use super::lease::{Effect, Lease, LeaseStream, Step};
-use crate::agent::{Handle, Locking};
+use super::lease::{Effect, Lease, LeaseStream, Step, grace_ms};
+use crate::agent::{Features, Handle, Locking, Locks};
 use crate::api::state::secrets::LeaseKind;
 use crate::api::state::sessions::{Holding, Session};
 use crate::shapes;
@@ -42,6 +42,7 @@ impl Lease for Locking {
 /// client has read the last line, so a suspended client loses it.
 pub(crate) struct LockBody {
     handle: Handle,
+    locks: Locks,
     stream: LeaseStream<Locking>,
     was_held: bool,
     is_waiting: bool,
@@ -50,9 +51,10 @@ pub(crate) struct LockBody {
 }
 
 impl LockBody {
-    pub(crate) fn new(handle: &Handle, stream: LeaseStream<Locking>) -> LockBody {
+    pub(crate) fn new(features: &Features, stream: LeaseStream<Locking>) -> LockBody {
         LockBody {
-            handle: handle.clone(),
+            handle: features.handle.clone(),
+            locks: features.locks.clone(),
             stream,
             was_held: false,
             is_waiting: false,
@@ -73,13 +75,13 @@ impl LockBody {
 
                 Step::KeepAlive if self.is_waiting && self.stream.has_unread() => {
                     if !std::mem::replace(&mut self.is_stalled, true) {
-                        self.handle.set_waiter_stalled(id, true);
+                        self.locks.set_waiter_stalled(id, true);
                     }
                     self.stream.keep_alive_within(WAITER_CHECK);
                 }
                 Step::KeepAlive => {
                     if std::mem::take(&mut self.is_stalled) {
-                        self.handle.set_waiter_stalled(id, false);
+                        self.locks.set_waiter_stalled(id, false);
                     }
                     if self.is_waiting {
                         self.stream.keep_alive_within(WAITER_CHECK);
@@ -103,8 +105,8 @@ impl LockBody {
             {
                 session.hold(Holding::Lock(*token));
             }
-            let handle = self.handle.clone();
-            self.stream.await_read(move || handle.note_lock_read(id));
+            let locks = self.locks.clone();
+            self.stream.await_read(move || locks.note_read(id));
         }
         let mut update = shapes::lock_line(news, self.handle.clock())?;
         let now = self.handle.clock().now();
@@ -118,7 +120,7 @@ impl LockBody {
                 .sign(&secret.to_string(), BTreeSet::new(), self.handle.clock())
         });
         let update = ResumableLockLine {
-            grace_ms: self.handle.grace_ms(update.lease_ms),
+            grace_ms: grace_ms(&self.handle, update.lease_ms),
             line: update,
             secret,
         };

@@ -9,8 +9,8 @@ use std::vec;
 use muster_client::shapes::ResetReport;
 use muster_swim::{CatalogState, MemberInfo};
 
-use crate::agent::Handle;
 use crate::agent::events::Types;
+use crate::agent::{Features, Handle, HistoryKeeper};
 use crate::shapes::{Cursor, Members, RESET, Reset, rfc3339};
 
 /// A chunk ends once it reaches this size. The last member can exceed it by up to 8 KiB.
@@ -21,7 +21,7 @@ const END: &[u8] = b"]}";
 
 /// The unsent part of a JSON document whose last field is the member list.
 pub(crate) struct MemberList {
-    handle: Handle,
+    history: HistoryKeeper,
     begin: Option<Vec<u8>>,
     members: vec::IntoIter<MemberInfo>,
     end: Option<Vec<u8>>,
@@ -31,7 +31,8 @@ pub(crate) struct MemberList {
 impl MemberList {
     /// A [`Members`] document with the members that match `wanted`, sorted by name, and the current
     /// event cursor.
-    pub(crate) fn members(handle: &Handle, wanted: impl Fn(&MemberInfo) -> bool) -> MemberList {
+    pub(crate) fn members(features: &Features, wanted: impl Fn(&MemberInfo) -> bool) -> MemberList {
+        let handle = &features.handle;
         let (view, epoch) = agreed(handle);
         let document = Members {
             view,
@@ -40,16 +41,19 @@ impl MemberList {
             members: Vec::new(),
         };
         let begin = serde_json::to_vec(&document).expect("all map keys are strings");
-        MemberList::new(handle, begin, b"", wanted)
+        MemberList::new(features, begin, b"", wanted)
     }
 
     /// A [`Reset`] event with all members and the stream's endpoints, and the cursor after which
     /// the stream continues.
     pub(crate) fn reset(
-        handle: &Handle,
+        features: &Features,
         reason: &'static str,
         types: &Types,
     ) -> (MemberList, Cursor) {
+        let Features {
+            handle, services, ..
+        } = features;
         let cursor = handle.log().borrow().cursor();
         let clock = handle.clock();
         let (view, epoch) = agreed(handle);
@@ -63,20 +67,20 @@ impl MemberList {
             members: Vec::new(),
         });
         if types.names_endpoints() {
-            document.endpoints = Some(handle.endpoint_runs(types));
-            document.settling = handle.catalog().snapshot().state != CatalogState::Complete;
+            document.endpoints = Some(services.endpoint_runs(types));
+            document.settling = services.catalog().snapshot().state != CatalogState::Complete;
         }
         let mut begin = crate::agent::events::frame(&document.reset.cursor, RESET, &document);
         begin.truncate(begin.len() - crate::agent::events::FRAME_END.len());
         (
-            MemberList::new(handle, begin, crate::agent::events::FRAME_END, |_| true),
+            MemberList::new(features, begin, crate::agent::events::FRAME_END, |_| true),
             cursor,
         )
     }
 
     /// `document` must end with an empty member list. `after` is appended to it.
     fn new(
-        handle: &Handle,
+        features: &Features,
         mut document: Vec<u8>,
         after: &[u8],
         wanted: impl Fn(&MemberInfo) -> bool,
@@ -86,12 +90,13 @@ impl MemberList {
             "members is the last field of the shape"
         );
         document.truncate(document.len() - END.len());
-        let mut members: Vec<MemberInfo> =
-            handle.read(|node| node.members().filter(wanted).collect());
+        let mut members: Vec<MemberInfo> = features
+            .handle
+            .read(|node| node.members().filter(wanted).collect());
         // Sorts the keys first, because members are too large to move repeatedly.
         members.sort_by_cached_key(|info| info.name.clone());
         MemberList {
-            handle: handle.clone(),
+            history: features.history.clone(),
             begin: Some(document),
             members: members.into_iter(),
             end: Some([END, after].concat()),
@@ -112,7 +117,7 @@ impl MemberList {
             if !std::mem::take(&mut self.first) {
                 piece.push(b',');
             }
-            let member = self.handle.describe_member(&info);
+            let member = self.history.describe_member(&info);
             serde_json::to_writer(&mut piece, &member).expect("all map keys are strings");
             if piece.len() >= CHUNK_BYTES {
                 self.end = Some(end);

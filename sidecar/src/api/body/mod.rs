@@ -31,7 +31,7 @@ use super::state::member_table::MemberTable;
 use super::state::sessions::Session;
 use super::state::{Shared, Stopping};
 use crate::agent::events::{Gap, ReaderId, Types};
-use crate::agent::{Handle, Watching};
+use crate::agent::{Features, Watching};
 use crate::shapes::Cursor;
 
 /// The `retry` field: how long a client waits before it reconnects, in milliseconds.
@@ -174,7 +174,7 @@ impl Chunked {
 /// One client's event stream. It stores only its position, and produces a chunk when the client can
 /// accept it. Unread events stay in the log that all streams share.
 pub(crate) struct EventStream {
-    handle: Handle,
+    features: Rc<Features>,
     reader: ReaderId,
     types: Types,
     position: Position,
@@ -220,7 +220,7 @@ impl EventStream {
         };
         EventStream {
             reader: log.add_reader(),
-            handle: handle.clone(),
+            features: Rc::clone(&shared.features),
             types,
             position,
             member_table: Rc::clone(&shared.member_table),
@@ -252,17 +252,19 @@ impl EventStream {
     fn next_chunk(&mut self) -> Option<Vec<u8>> {
         loop {
             match &mut self.position {
-                Position::Lost(_) if !self.member_table.is_complete(&self.handle) => return None,
+                Position::Lost(_) if !self.member_table.is_complete(&self.features.handle) => {
+                    return None;
+                }
                 Position::Lost(_)
                     if self.types.names_endpoints()
-                        && self.handle.catalog().snapshot().state
+                        && self.features.services.catalog().snapshot().state
                             == CatalogState::Synchronizing =>
                 {
                     return None;
                 }
                 Position::Lost(gap) => {
                     let (listing, cursor) =
-                        MemberList::reset(&self.handle, gap.as_str(), &self.types);
+                        MemberList::reset(&self.features, gap.as_str(), &self.types);
                     self.position = Position::Snapshot(listing, cursor.seq);
                 }
                 Position::Snapshot(listing, then) => match listing.next_chunk() {
@@ -271,7 +273,7 @@ impl EventStream {
                 },
                 Position::After(seq) => {
                     let mut chunk = Vec::new();
-                    let log = self.handle.log().borrow();
+                    let log = self.features.handle.log().borrow();
                     match log.copy_after(*seq, &self.types, &mut chunk, CHUNK_BYTES) {
                         Ok(seen) => {
                             *seq = seen;
@@ -290,7 +292,7 @@ impl EventStream {
     /// Waits for the next event, and sends keep-alives meanwhile. They carry the cursor, so it
     /// stays recent even if no event matches the filter for a long time.
     fn poll_idle(&mut self, context: &mut Context<'_>) -> Poll<Option<Vec<u8>>> {
-        let mut log = self.handle.log().borrow_mut();
+        let mut log = self.features.handle.log().borrow_mut();
         let last = log.cursor();
         let has_more = match self.position {
             // No event has matched so far, but more may remain.
@@ -321,6 +323,10 @@ impl EventStream {
 
 impl Drop for EventStream {
     fn drop(&mut self) {
-        self.handle.log().borrow_mut().remove_reader(self.reader);
+        self.features
+            .handle
+            .log()
+            .borrow_mut()
+            .remove_reader(self.reader);
     }
 }

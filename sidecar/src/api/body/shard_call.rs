@@ -11,7 +11,7 @@ use smol::Timer;
 use smol::future::or;
 
 use super::call::{called, unchecked_key};
-use crate::agent::{CallCommand, Command, CommandError, Handle, Outcome, ShardFailure};
+use crate::agent::{Calls, CommandError, Features, Handle, ShardFailure, Shards};
 use crate::shapes::Called;
 
 /// The first and the longest pause between two attempts.
@@ -50,6 +50,8 @@ struct Attempt {
 
 pub(crate) struct ShardCall {
     handle: Handle,
+    calls: Calls,
+    shards: Shards,
     shard: ShardQuery,
     /// Each attempt replaces the target and the deadline.
     call: NewCall,
@@ -58,9 +60,16 @@ pub(crate) struct ShardCall {
 
 impl ShardCall {
     /// The call's deadline counts from `started`.
-    pub(crate) fn new(handle: &Handle, shard: ShardQuery, call: NewCall, started: Time) -> Self {
+    pub(crate) fn new(
+        features: &Features,
+        shard: ShardQuery,
+        call: NewCall,
+        started: Time,
+    ) -> Self {
         ShardCall {
-            handle: handle.clone(),
+            handle: features.handle.clone(),
+            calls: features.calls.clone(),
+            shards: features.shards.clone(),
             shard,
             call,
             started,
@@ -69,7 +78,7 @@ impl ShardCall {
 
     /// Asks the coordinator for the shard's owner, within the deadline.
     pub(crate) async fn look_up(&self) -> Result<Lookup, ShardFailure> {
-        let answered = async { Some(self.handle.query_shards(self.shard.clone()).await) };
+        let answered = async { Some(self.shards.query(self.shard.clone()).await) };
         let expired = async {
             Timer::after(self.time_left()).await;
             None
@@ -142,9 +151,8 @@ impl ShardCall {
             deadline: self.time_left(),
             ..self.call.clone()
         };
-        let command = Command::Calls(CallCommand::Call(call));
-        let (instance, outcome) = match self.handle.command(command).await {
-            Ok(Outcome::Calling(calling)) => match calling.news().recv().await.ok()? {
+        let (instance, outcome) = match self.calls.call(call).await {
+            Ok(calling) => match calling.news().recv().await.ok()? {
                 CallUpdate::Told {
                     instance, outcome, ..
                 } => (instance, outcome),
@@ -152,7 +160,6 @@ impl ShardCall {
                     return None;
                 }
             },
-            Ok(_) => unreachable!("a call command returns a guard"),
             Err(CommandError::Call(CallError::NoSuchMember(_))) => {
                 (None, CallOutcome::NotDone(NotDone::MemberGone))
             }

@@ -7,8 +7,8 @@ use muster_swim::{WorkerSecret, WorkerUpdate};
 use smol::channel::Receiver;
 
 use super::call::line;
-use super::lease::{Effect, Lease, LeaseStream, Step};
-use crate::agent::{Handle, Worker};
+use super::lease::{Effect, Lease, LeaseStream, Step, grace_ms};
+use crate::agent::{Features, Handle, Shards, Worker};
 use crate::api::state::secrets::LeaseKind;
 use crate::api::state::sessions::Session;
 use crate::shapes;
@@ -37,6 +37,7 @@ impl Lease for Worker {
 /// has read all lines, so a suspended client loses its shards.
 pub(crate) struct WorkerBody {
     handle: Handle,
+    shards: Shards,
     stream: LeaseStream<Worker>,
     has_sent_joined: bool,
     /// The number of updates that were sent.
@@ -47,9 +48,10 @@ pub(crate) struct WorkerBody {
 }
 
 impl WorkerBody {
-    pub(crate) fn new(handle: &Handle, stream: LeaseStream<Worker>) -> WorkerBody {
+    pub(crate) fn new(features: &Features, stream: LeaseStream<Worker>) -> WorkerBody {
         WorkerBody {
-            handle: handle.clone(),
+            handle: features.handle.clone(),
+            shards: features.shards.clone(),
             stream,
             has_sent_joined: false,
             sent: 0,
@@ -78,8 +80,8 @@ impl WorkerBody {
 
     fn handle_update(&mut self, update: &WorkerUpdate) -> Vec<u8> {
         self.sent += 1;
-        let (handle, id, sent) = (self.handle.clone(), self.stream.lease().id, self.sent);
-        let on_read = move || handle.note_worker_read(id, sent);
+        let (shards, id, sent) = (self.shards.clone(), self.stream.lease().id, self.sent);
+        let on_read = move || shards.note_worker_read(id, sent);
         match update {
             // The renewal before a `waiting` or `revoke` line may not have been read yet.
             WorkerUpdate::Held { .. } | WorkerUpdate::Waiting(_) | WorkerUpdate::Revoked { .. } => {
@@ -90,13 +92,10 @@ impl WorkerBody {
         let (clock, client_clock) = (self.handle.clock(), self.stream.client_clock());
         let seconds = |time| client_clock.convert(clock.boot_time(time).as_secs_f64());
         let mut update = shapes::shard_line(update, seconds);
-        update.grace_ms = self.handle.grace_ms(update.lease_ms);
+        update.grace_ms = grace_ms(&self.handle, update.lease_ms);
         self.secret = update.secret.take().or(self.secret.take());
         if let (Some(secret), Some(_)) = (&self.secret, update.until) {
-            update.secret = Some(
-                self.stream
-                    .sign(secret, self.handle.owned_shards(id), clock),
-            );
+            update.secret = Some(self.stream.sign(secret, self.shards.owned(id), clock));
         }
         line(&update)
     }

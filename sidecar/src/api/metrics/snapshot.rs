@@ -86,13 +86,13 @@ impl Snapshot {
         let not_alive: Vec<_> = shared
             .handle
             .read(|node| node.members_not_alive().collect());
-        let conditions = shared.handle.known_conditions();
+        let conditions = shared.features.history.known_conditions();
         let pressures = shared.listeners.pressures();
         let of_clients = pressures
             .iter()
             .map(|of| client_limits::problem(of, "a client"))
             .collect();
-        let problems = open_problems(&shared.handle, &not_alive, Some(conditions), of_clients);
+        let problems = open_problems(shared, &not_alive, Some(conditions), of_clients);
         let ready = shared.handle.waits_for().is_none();
         shared.handle.read(|node| Snapshot {
             is_ready: ready && why_not_ready(node, now).is_none(),
@@ -102,9 +102,9 @@ impl Snapshot {
             kept_event_bytes,
             subscribers: log.readers(),
             listeners: listeners.into(),
-            store: shared.handle.store().cloned(),
+            store: shared.info.store.clone(),
             problems: problems.problems,
-            catalog: Arc::clone(shared.handle.catalog()),
+            catalog: Arc::clone(shared.features.services.catalog()),
             start: start.unwrap_or_default(),
             cpu_seconds: process::cpu_seconds(),
             resident_bytes: process::resident_bytes(),

@@ -136,7 +136,7 @@ fn every_metric_is_scraped_in_both_formats() {
 #[test]
 fn aliases_have_the_same_samples_as_their_metrics() {
     let world = World::new(100);
-    let shared = Shared::new(world.handle.clone());
+    let shared = world.shared();
     shared.listeners.socket.count(hyper::StatusCode::NOT_FOUND);
     let mut snapshot = Snapshot::take(&shared);
     snapshot.agreement.memory_failed = true;
@@ -212,7 +212,7 @@ fn metrics_agree_with_the_status() {
 #[test]
 fn only_the_first_and_the_newest_services_and_locks_are_named_and_all_are_counted() {
     let world = World::new(100);
-    let shared = Shared::new(world.handle.clone());
+    let shared = world.shared();
     let mut snapshot = Snapshot::take(&shared);
     for (number, (what, count)) in
         (0..100).flat_map(|at| [(at, ("service-down", 1)), (at, ("lock-vacant", 2))])

@@ -8,7 +8,7 @@ use muster_swim::{Agreement, Node, Quorum, View, limits};
 use super::handler::{Handler, Result, json, unknown_parameter};
 use super::state::no_such_member;
 use super::waiting::{switch, timeout};
-use crate::agent::{Command, Outcome};
+use crate::agent::ViewRequest;
 use crate::api::body::ResponseBody;
 use crate::api::error::{ApiError, Kind};
 use crate::api::listener::Caller;
@@ -100,7 +100,10 @@ impl Handler {
             );
             (member, known)
         });
-        match (member, self.handle.with_stored_cases(name, evidence)) {
+        match (
+            member,
+            self.features.history.with_stored_cases(name, evidence),
+        ) {
             (_, Some(evidence)) => json(StatusCode::OK, &evidence),
             (Some(member), None) => {
                 let detail = format!(
@@ -127,13 +130,11 @@ impl Handler {
                 _ => return Err(unknown_parameter(key, "force")),
             }
         }
-        let command = Command::Remove {
+        let request = ViewRequest::Remove {
             name: name.clone(),
             force,
         };
-        let Outcome::View(View(view)) = self.ask(command, REMOVAL).await? else {
-            unreachable!("a removal is answered with its view")
-        };
+        let View(view) = self.ask(request, REMOVAL).await?;
         self.record_operation(caller, Operation::MemberRemoved, Some(&name))
             .await;
         json(StatusCode::OK, &shapes::Removed { name, view })

@@ -7,13 +7,12 @@ use rustix::process::Pid;
 
 use super::handler::{Handler, RequestBody, Result, empty, json, unknown_parameter, with_type};
 use crate::access::RightKind;
-use crate::agent::{AppCommand, AppSnapshot, Command, Outcome, ProcessWatch, Serving};
+use crate::agent::{AppSnapshot, ProcessWatch, Serving};
 use crate::api::body::ResponseBody;
 use crate::api::body::app::AttachedBody;
 use crate::api::error::ApiError;
 use crate::api::listener::Caller;
 use crate::api::request::{app_id, app_resume};
-use crate::api::state::secrets::Verified;
 use crate::probe::Finding;
 use crate::service::{Origin, ServiceSpec};
 use crate::shapes::{self, HEALTHS};
@@ -81,24 +80,16 @@ impl Handler {
             checks: None,
         };
         let serving = match (&spec, snapshot.transpose()?) {
-            (Some(spec), snapshot) => self.handle.attach_service(spec, snapshot).await?,
-            (None, Some(snapshot)) => unchecked(self.handle.resume_app(app, snapshot).await?),
-            (None, None) => {
-                let outcome = self
-                    .command(Command::App(AppCommand::Attach { app }))
-                    .await?;
-                let Outcome::Attached(attached) = outcome else {
-                    unreachable!("an attach command returns an attachment")
-                };
-                unchecked(attached)
-            }
+            (Some(spec), snapshot) => self.features.services.attach(spec, snapshot).await?,
+            (None, Some(snapshot)) => unchecked(self.features.apps.resume(app, snapshot).await?),
+            (None, None) => unchecked(self.features.apps.attach(app).await?),
         };
         let history = self
             .handle
             .read(|node| node.ledger_history(serving.attached.app()));
         let (keep_alive, stopping) = (self.keep_alive, self.stopping.clone());
         let body = AttachedBody::new(
-            &self.handle,
+            &self.features,
             (serving, spec),
             process,
             resume.map(|_| self.secrets.clone()),
@@ -126,10 +117,8 @@ impl Handler {
                  attachment",
             )
         })?;
-        match self.secrets.verify_app(app, text) {
-            Verified::Valid(()) => {}
-            Verified::Unsigned if self.handle.may_follow_unsigning_release() => {}
-            Verified::Unsigned | Verified::Invalid => snapshot.ledger.member = None,
+        if !self.secrets.verify_app(app, text) {
+            snapshot.ledger.member = None;
         }
         Ok(snapshot)
     }
@@ -149,7 +138,10 @@ impl Handler {
         let ending = shapes::ending(&ended).map_err(ApiError::invalid)?;
         let attachment = ended.attachment.map(Attachment);
         self.confirm_own_attachment(caller, &app)?;
-        self.handle.end_app(app, attachment, ending).await?;
+        self.features
+            .services
+            .end_app(app, attachment, ending)
+            .await?;
         Ok(empty(StatusCode::NO_CONTENT))
     }
 
@@ -163,8 +155,7 @@ impl Handler {
     ) -> Result<Response<ResponseBody>> {
         let (health, note) = self.health_in(headers, body).await?;
         self.confirm_own_attachment(caller, &app)?;
-        self.command(Command::App(AppCommand::Report { app, health, note }))
-            .await?;
+        self.features.apps.report(app, health, note).await?;
         Ok(empty(StatusCode::NO_CONTENT))
     }
 
@@ -190,10 +181,13 @@ impl Handler {
         let finding = self.health_in(headers, body).await?;
         self.confirm_own_app(caller, app)?;
         if let Some(address) = address.filter(|_| finding.0 != AppHealth::Failing) {
-            self.handle.confirm_address(app, address).await;
+            self.features.services.confirm_address(app, address).await;
             self.confirm_own_app(caller, app)?;
         }
-        self.handle.report_check(app, id, finding).await?;
+        self.features
+            .services
+            .report_check(app, id, finding)
+            .await?;
         Ok(empty(StatusCode::NO_CONTENT))
     }
 

@@ -11,7 +11,7 @@ use muster_swim::{
 
 use super::handler::{Handler, RequestBody, Result, empty, lines, unknown_parameter};
 use super::shards::{group_name, key_query, session, shard_number};
-use crate::agent::{Attending, CallCommand, Command, Outcome};
+use crate::agent::{Attending, CallAnswer};
 use crate::api::body::ResponseBody;
 use crate::api::body::call::{CallBody, InboxBody, unchecked_key};
 use crate::api::body::delivery_check::DeliveryCheck;
@@ -127,14 +127,11 @@ impl Handler {
         started: Time,
     ) -> Result<CallBody> {
         if let Some(shard) = shard {
-            let call = ShardCall::new(&self.handle, shard, call, started);
+            let call = ShardCall::new(&self.features, shard, call, started);
             let lookup = call.look_up().await?;
             return Ok(CallBody::single(call.run(lookup)));
         }
-        let command = Command::Calls(CallCommand::Call(call));
-        let Outcome::Calling(calling) = self.command(command).await? else {
-            unreachable!("a call command returns a guard")
-        };
+        let calling = self.features.calls.call(call).await?;
         Ok(CallBody::new(calling))
     }
 
@@ -180,14 +177,16 @@ impl Handler {
                 && let Some(connection) = head.extensions.get::<ReadCheck>().cloned()
             {
                 let lag = lag.min(DEADLINE_MAX);
-                let (attending, delivery) = self.handle.attend_beginning(topic, lag).await?;
+                let (attending, delivery) =
+                    self.features.calls.attend_beginning(topic, lag).await?;
                 let check = DeliveryCheck::new(delivery, connection, clock, self.handle.clone());
                 return Ok(self.offers(attending, Some(check), answers));
             }
         }
         let attending = match (worker, shard) {
             (Some(worker), _) => {
-                self.handle
+                self.features
+                    .calls
                     .attend_shards(topic, (worker, shard), room)
                     .await?
             }
@@ -195,13 +194,7 @@ impl Handler {
                 let detail = "`shard` requires the `session` from the worker's `joined` line";
                 return Err(ApiError::invalid(detail));
             }
-            (None, None) => {
-                let command = Command::Calls(CallCommand::Attend { topic, room });
-                let Outcome::Attending(attending) = self.command(command).await? else {
-                    unreachable!("an inbox command returns a guard")
-                };
-                attending
-            }
+            (None, None) => self.features.calls.attend(topic, room).await?,
         };
         Ok(self.offers(attending, None, answers))
     }
@@ -212,7 +205,8 @@ impl Handler {
         check: Option<DeliveryCheck>,
         takes_answers: bool,
     ) -> Response<ResponseBody> {
-        let answers = takes_answers.then(|| InboxAnswers::new(self.handle.clone(), attending.id()));
+        let answers =
+            takes_answers.then(|| InboxAnswers::new(self.features.calls.clone(), attending.id()));
         let body = InboxBody::new(
             attending,
             check,
@@ -231,8 +225,7 @@ impl Handler {
     ) -> Result<Response<ResponseBody>> {
         let offer = OfferId(number("the call's ID", id)?);
         self.require_own_call(caller, offer)?;
-        let command = Command::Calls(CallCommand::Begin(offer));
-        self.command(command).await?;
+        self.features.calls.begin(offer).await?;
         Ok(empty(StatusCode::NO_CONTENT))
     }
 
@@ -258,12 +251,12 @@ impl Handler {
         }
         let body = self.read(body, limits::CALL_BYTES).await?.into();
         self.require_own_call(caller, offer)?;
-        self.command(Command::Calls(CallCommand::Answer {
+        let answer = CallAnswer {
             offer,
             status,
             body,
-        }))
-        .await?;
+        };
+        self.features.calls.answer(answer).await?;
         Ok(empty(StatusCode::NO_CONTENT))
     }
 }

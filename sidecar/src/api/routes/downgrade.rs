@@ -52,7 +52,7 @@ impl Handler {
 
     /// Returns the version after the coordinator's decision.
     async fn set_downgrade(&self, is_wanted: bool) -> Result<ClusterVersion> {
-        let request = async { Ok(self.handle.set_downgrade(is_wanted).await?) };
+        let request = async { Ok(self.features.cluster.set_downgrade(is_wanted).await?) };
         or(request, self.until(|_| None)).await?;
         Ok(self.handle.read(Node::cluster_version))
     }

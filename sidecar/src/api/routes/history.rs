@@ -40,7 +40,7 @@ impl Handler {
             }
         }
         let late = || ApiError::new(Kind::TooManyWaiting, "too many queries of the history wait");
-        let history = async { Ok(self.handle.history(query).await) };
+        let history = async { Ok(self.features.history.query(query).await) };
         json(StatusCode::OK, &self.wait(QUEUED, history, late).await?)
     }
 }

@@ -9,7 +9,7 @@ use muster_swim::{Key, KeyId, KeyRefusal, KeyReport, Keyring};
 
 use super::handler::{Handler, RequestBody, Result, json, unknown_parameter};
 use super::waiting::switch;
-use crate::agent::{Command, CommandError, KeyCommand, Outcome, generate_key};
+use crate::agent::{CommandError, KeyCommand, generate_key};
 use crate::api::body::ResponseBody;
 use crate::api::error::{ApiError, Kind};
 use crate::api::listener::Caller;
@@ -97,7 +97,7 @@ impl Handler {
 
     async fn change_keys(&self, command: KeyCommand) -> Result<Response<ResponseBody>> {
         // All agents of the user share the key that stands in for a key file.
-        if command != KeyCommand::Look && self.handle.paths().key_file.is_none() {
+        if command != KeyCommand::Look && self.features.cluster.key_file().is_none() {
             return Err(CommandError::from(KeyRefusal::NoKeys).into());
         }
         let late = || {
@@ -105,11 +105,11 @@ impl Handler {
                 before you retry";
             ApiError::new(Kind::Unanswered, detail)
         };
-        let change = self.command(Command::Keys(command));
-        let answer = self.wait(CHANGE, change, late).await?;
-        let Outcome::Keys(KeyReport { holders, .. }) = answer else {
-            unreachable!("a key command returns a key report")
+        let change = async {
+            let report = self.features.cluster.change_keys(command).await;
+            report.map_err(|error| self.cluster_problem(error))
         };
+        let KeyReport { holders, .. } = self.wait(CHANGE, change, late).await?;
         self.show_keys(&holders)
     }
 

@@ -17,7 +17,7 @@ use crate::api::error::{ApiError, Kind};
 use crate::api::listener::ReadCheck;
 use crate::api::request::client_clock::ClientClock;
 use crate::api::request::query::number;
-use crate::api::state::secrets::{Held, LeaseKind, Verified};
+use crate::api::state::secrets::{Held, LeaseKind};
 use crate::clock::since_boot;
 
 /// Longer than any lease.
@@ -44,7 +44,7 @@ impl ResumeParameters<'_> {
 }
 
 impl Handler {
-    /// Also returns the shards that a resuming worker may claim, unless its secret is unsigned.
+    /// Also returns the shards that a resuming worker may claim.
     pub(super) fn lease_request<S: FromStr<Err: Display>>(
         &self,
         head: &Parts,
@@ -60,7 +60,7 @@ impl Handler {
         };
         let mut resumption = self.resumption(resume, &head.headers, client.clock)?;
         let held = resume.secret.map(|secret| self.verify(resume.kind, secret));
-        let held = held.transpose()?.flatten();
+        let held = held.transpose()?;
         if let (Some(Resumption::Now { until, .. }), Some(held)) = (&mut resumption, &held) {
             // Otherwise a former holder could present its secret long after its lease has ended.
             *until = self.handle.clock().time_at(held.until).min(*until);
@@ -71,20 +71,17 @@ impl Handler {
         ))
     }
 
-    /// `None` for a secret that an agent of release 0.6 may have issued.
-    fn verify(&self, kind: LeaseKind, secret: &str) -> Result<Option<Held>> {
-        match self.secrets.verify_lease(kind, secret) {
-            Verified::Valid(held) => Ok(Some(held)),
-            Verified::Unsigned if self.handle.may_follow_unsigning_release() => Ok(None),
-            Verified::Unsigned | Verified::Invalid => Err(ApiError::new(
+    fn verify(&self, kind: LeaseKind, secret: &str) -> Result<Held> {
+        self.secrets.verify_lease(kind, secret).ok_or_else(|| {
+            ApiError::new(
                 Kind::StaleToken,
                 format!(
                     "this {} cannot be resumed, because its secret is not from an earlier process \
                      of this agent; stop the work, and send a new request without `resume`",
                     kind.as_str()
                 ),
-            )),
-        }
+            )
+        })
     }
 
     /// `None` if the client neither resumes now, nor will after a restart of the agent.

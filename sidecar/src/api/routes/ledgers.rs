@@ -7,7 +7,7 @@ use muster_swim::{Attachment, Instance, LedgerAnswer, LedgerInfo, LedgerPick, Ne
 
 use super::handler::{Handler, RequestBody, Result, empty, json, unknown_parameter, whole};
 use crate::access::RightKind;
-use crate::agent::{Command, LedgerCommand, Outcome};
+use crate::agent::LedgerCommand;
 use crate::api::body::ResponseBody;
 use crate::api::error::{ApiError, Kind};
 use crate::api::listener::Caller;
@@ -67,8 +67,9 @@ impl Handler {
         let _claim = self.claim_write(caller, &ledger)?;
         let written = match app {
             Some(app) => self
-                .handle
-                .write_app_ledger(app, ledger)
+                .features
+                .ledgers
+                .write_for_app(app, ledger)
                 .await
                 .map_err(ApiError::from),
             None => self.ask_ledgers(LedgerCommand::Write(ledger)).await,
@@ -174,10 +175,7 @@ impl Handler {
     }
 
     pub(super) async fn ask_ledgers(&self, command: LedgerCommand) -> Result<LedgerAnswer> {
-        let Outcome::Ledger(answer) = self.command(Command::Ledgers(command)).await? else {
-            unreachable!("a ledger command returns a ledger answer")
-        };
-        Ok(answer)
+        Ok(self.features.ledgers.execute(command).await?)
     }
 }
 

@@ -40,7 +40,11 @@ impl Handler {
         };
         let is_read = matches!(request, LockLedgerRequest::Read);
         self.await_resumed_holder(token).await;
-        let contents = self.handle.use_lock_ledger(lock, token, request).await??;
+        let contents = self
+            .features
+            .lock_ledgers
+            .execute(lock, token, request)
+            .await??;
         if !is_read {
             return Ok(empty(StatusCode::NO_CONTENT));
         }

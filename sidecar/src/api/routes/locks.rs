@@ -6,8 +6,7 @@ use hyper::http::request::Parts;
 use hyper::{Response, StatusCode};
 use muster_client::shapes::LockReports;
 use muster_swim::{
-    LockAnswer, LockError, LockInfo, LockOptions, LockSteering, LockUpdate, NewLock, Node, Target,
-    limits,
+    LockError, LockInfo, LockOptions, LockSteering, LockUpdate, NewLock, Node, Target, limits,
 };
 use smol::future::zip;
 
@@ -15,7 +14,7 @@ use super::handler::{Handler, Result, empty, json, unknown_parameter};
 use super::handler::{RequestBody, lines};
 use super::leases::{ResumeParameters, required_token, token};
 use super::succession::{LONGEST_STOP, duration};
-use crate::agent::{Command, CommandError, LockCommand, Outcome, Watching};
+use crate::agent::CommandError;
 use crate::api::body::ResponseBody;
 use crate::api::body::lease::LeaseStream;
 use crate::api::body::lock::LockBody;
@@ -78,7 +77,7 @@ impl Handler {
         let is_ineligible = options.ineligible.is_some();
         let (request, _) = self.lease_request(head, &resume)?;
         let start = async |resumption| {
-            let locking = self.handle.request_lock((lock, options), resumption);
+            let locking = self.features.locks.request((lock, options), resumption);
             Ok(locking.await?)
         };
         let stream = LeaseStream::open(request, start).await?;
@@ -93,7 +92,7 @@ impl Handler {
             });
         }
         let clock = stream.client_clock();
-        let body = LockBody::new(&self.handle, stream);
+        let body = LockBody::new(&self.features, stream);
         let mut response = lines(ResponseBody::Lock(Box::new(body)));
         clock.stamp(response.headers_mut());
         Ok(response)
@@ -127,17 +126,15 @@ impl Handler {
     }
 
     async fn list_with_pauses(&self, name: Option<muster_swim::Name>) -> Result<Vec<LockInfo>> {
-        let pauses = self.handle.operate_on_lock(Node::fetch_pauses);
-        let (locks, pauses) = zip(self.list_locks(LockCommand::List(name)), pauses).await;
+        let pauses = self.features.locks.operate(Node::fetch_pauses);
+        let (locks, pauses) = zip(self.list_locks(name), pauses).await;
         locks.and_then(|locks| Ok(pauses.map(|()| locks)?))
     }
 
     /// Resolves the call target `@lock.NAME`.
     pub(super) async fn holder_of(&self, lock: &str) -> Result<Target> {
         let lock = name("lock name", lock)?;
-        let locks = self
-            .list_locks(LockCommand::List(Some(lock.clone())))
-            .await?;
+        let locks = self.list_locks(Some(lock.clone())).await?;
         let holder = locks.into_iter().find_map(|lock| lock.holder);
         let Some(holder) = holder else {
             return Err(CommandError::Lock(LockError::Free(lock)).into());
@@ -152,7 +149,7 @@ impl Handler {
     /// Returns one lock, with its earlier holders and its committed entries.
     pub(super) async fn show_lock(&self, of: &str) -> Result<Response<ResponseBody>> {
         let of = name("lock name", of)?;
-        let entries = self.handle.lock_entries(of.clone());
+        let entries = self.features.locks.entries(of.clone());
         let (locks, entries) = zip(self.list_with_pauses(Some(of)), entries).await;
         let (locks, mut entries) = (locks?, entries?);
         let mut reports = self
@@ -179,8 +176,7 @@ impl Handler {
         let value = self.read(body, limits::LOCK_VALUE_BYTES).await?;
         let value = String::from_utf8(value.into())
             .map_err(|_| ApiError::invalid("a lock's value must be valid UTF-8"))?;
-        let command = LockCommand::Publish { name, token, value };
-        self.command(Command::Locks(command)).await?;
+        self.features.locks.publish(name, token, value).await?;
         Ok(empty(StatusCode::NO_CONTENT))
     }
 
@@ -191,7 +187,7 @@ impl Handler {
         query: &[(String, String)],
     ) -> Result<Response<ResponseBody>> {
         let (name, token) = (name("lock name", of)?, required_token(query)?);
-        self.handle.record_lost_lock(&name, token);
+        self.features.locks.record_loss(&name, token);
         Ok(empty(StatusCode::NO_CONTENT))
     }
 
@@ -208,21 +204,11 @@ impl Handler {
         Ok(empty(StatusCode::NO_CONTENT))
     }
 
-    /// Enables lock events until the returned guard is dropped.
-    pub(super) async fn watch_locks(&self) -> Result<Watching> {
-        let command = Command::Locks(LockCommand::Watch);
-        let Outcome::Watching(watching) = self.command(command).await? else {
-            unreachable!("a watch command returns a guard")
-        };
-        Ok(watching)
-    }
-
-    pub(super) async fn list_locks(&self, command: LockCommand) -> Result<Vec<LockInfo>> {
-        let answer = self.command(Command::Locks(command)).await?;
-        let Outcome::Locks(LockAnswer::Locks(locks)) = answer else {
-            unreachable!("a list command returns locks")
-        };
-        Ok(locks)
+    pub(super) async fn list_locks(
+        &self,
+        name: Option<muster_swim::Name>,
+    ) -> Result<Vec<LockInfo>> {
+        Ok(self.features.locks.list(name).await?)
     }
 }
 

@@ -46,7 +46,7 @@ use super::listener::{Caller, ListenerName, Traffic};
 use super::request::client_clock::ClientClock;
 use super::request::query::parameters;
 use crate::access::Class;
-use crate::agent::{Command, CommandError, Outcome, RunOf};
+use crate::agent::{CommandError, RunOf};
 use crate::history::Operation;
 use crate::settings::RestartPolicy;
 
@@ -134,7 +134,7 @@ impl Handler {
     }
 
     async fn leave(&self) -> Result<Response<ResponseBody>> {
-        if self.handle.restart_policy() == Some(RestartPolicy::Always) {
+        if self.info.restart_policy == Some(RestartPolicy::Always) {
             let name = self.handle.read(|node| node.identity().name);
             let detail = format!(
                 "this agent would be restarted and join again, because its `restart_policy` is \
@@ -143,7 +143,7 @@ impl Handler {
             );
             return Err(ApiError::new(Kind::NotAllowed, detail));
         }
-        self.command(Command::Leave).await?;
+        self.features.control.leave().await?;
         self.status(StatusCode::OK)
     }
 
@@ -361,17 +361,15 @@ impl Handler {
             Endpoint::LeaveGroup => self.leave_group(&argument, &query).await,
             Endpoint::Join => {
                 let seeds = self.seeds(&head.headers, body).await?;
-                self.command(Command::Join { seeds }).await?;
+                self.features.cluster.join(seeds).await?;
                 self.status(StatusCode::ACCEPTED)
             }
             Endpoint::Leave => self.leave().await,
             Endpoint::Recover => {
                 let wait = agreed::recovery_wait(&query)?;
                 let survivors = self.survivors(&head.headers, body).await?;
-                match wait {
-                    Some(wait) => self.handle.recover_after(survivors, wait).await?,
-                    None => _ = self.command(Command::Recover { survivors }).await?,
-                }
+                let cluster = &self.features.cluster;
+                cluster.recover(survivors, wait.unwrap_or_default()).await?;
                 self.record_operation(caller, Operation::ClusterRecovered, None)
                     .await;
                 self.status(StatusCode::ACCEPTED)
@@ -379,7 +377,7 @@ impl Handler {
             Endpoint::Downgrade if deletes => self.cancel_downgrade().await,
             Endpoint::Downgrade => self.downgrade(&query).await,
             Endpoint::Reload => {
-                let names = self.handle.reload().await?;
+                let names = self.features.control.reload().await?;
                 let restart_needed = names.into_iter().map(str::to_owned).collect();
                 json(StatusCode::OK, &Reloaded { restart_needed })
             }
@@ -402,15 +400,17 @@ impl Handler {
     /// Records in the history who has done this. `member` is the one that it was done to.
     async fn record_operation(&self, caller: &Caller, operation: Operation, member: Option<&str>) {
         let user = self.user_of(caller).await;
-        self.handle.record_operation(operation, member, user).await;
+        self.features
+            .history
+            .record_operation(operation, member, user)
+            .await;
     }
 
-    async fn command(&self, command: Command) -> Result<Outcome> {
-        match self.handle.command(command).await {
-            // The core's error does not say why there is no coordinator, and the advice depends on
-            // that.
-            Err(CommandError::Ask(AskError::NoCoordinator)) => Err(self.no_coordinator(None)),
-            other => Ok(other?),
+    /// The core's error does not say why there is no coordinator, and the advice depends on that.
+    fn cluster_problem(&self, error: CommandError) -> ApiError {
+        match error == CommandError::Ask(AskError::NoCoordinator) {
+            true => self.no_coordinator(None),
+            false => error.into(),
         }
     }
 }

@@ -18,7 +18,7 @@ use super::shards::required_session;
 use super::succession::failover_parameters;
 use super::table::Endpoint;
 use crate::access::{Class, Peer};
-use crate::agent::{CommandError, LedgerCommand, LockCommand};
+use crate::agent::{CommandError, LedgerCommand};
 use crate::api::error::{ApiError, Kind};
 use crate::api::listener::Caller;
 use crate::api::request::query::name;
@@ -194,9 +194,7 @@ impl Handler {
             return Ok(());
         }
         let lock = name("lock name", lock)?;
-        let found = self
-            .list_locks(LockCommand::List(Some(lock.clone())))
-            .await?;
+        let found = self.list_locks(Some(lock.clone())).await?;
         let mut holders = found.iter().filter_map(|lock| lock.holder.as_ref());
         // A former holder gets the same answer as in any other class.
         Err(match holders.any(|holder| holder.token == token) {
@@ -221,7 +219,7 @@ impl Handler {
             return Ok(());
         }
         let lock = name("lock name", lock)?;
-        let entries = self.handle.lock_entries(lock.clone()).await?;
+        let entries = self.features.locks.entries(lock.clone()).await?;
         let run = entries.iter().find_map(shapes::lock_run);
         let Some(run) = run.filter(|run| run.token == token.0) else {
             return Err(CommandError::Lock(LockError::Stale(lock)).into());

@@ -8,9 +8,10 @@ use muster_swim::{MemberInfo, Node, State, Time};
 
 use super::handler::{Handler, Result, empty, json};
 use super::state::status;
-use crate::agent::{DismissError, Handle};
+use crate::agent::{DismissError, Features};
 use crate::api::body::ResponseBody;
 use crate::api::error::{ApiError, Kind};
+use crate::api::state::Shared;
 use crate::api::state::client_limits;
 use crate::api::state::readiness::why_not_ready;
 use crate::problems::TroubledMember;
@@ -22,19 +23,19 @@ impl Handler {
         for pressure in self.listeners.pressures() {
             of_clients.push(client_limits::named_problem(&pressure, &self.user_names).await);
         }
-        let conditions = self.handle.conditions().await;
+        let conditions = self.features.history.conditions().await;
         let not_alive: Vec<_> = self.handle.read(|node| node.members_not_alive().collect());
-        let problems = open_problems(&self.handle, &not_alive, conditions, of_clients);
+        let problems = open_problems(self, &not_alive, conditions, of_clients);
         json(StatusCode::OK, &problems)
     }
 
     pub(super) async fn dismiss(&self, id: &str) -> Result<Response<ResponseBody>> {
         if let Some((problems::STORE_USED, user)) = id.split_once('/')
-            && self.handle.catalog().store_users.dismiss(user)
+            && self.features.services.catalog().store_users.dismiss(user)
         {
             return Ok(empty(StatusCode::NO_CONTENT));
         }
-        self.handle.dismiss(id).await.map_err(|error| {
+        self.features.history.dismiss(id).await.map_err(|error| {
             let kind = match error {
                 DismissError::Unknown(_) => Kind::InvalidRequest,
                 DismissError::NoCoordinator => Kind::NoCoordinator,
@@ -47,29 +48,27 @@ impl Handler {
 
 /// Adds this agent's problems to the coordinator's.
 pub(in crate::api) fn open_problems(
-    handle: &Handle,
+    shared: &Shared,
     not_alive: &[MemberInfo],
     conditions: Option<Vec<OpenProblem>>,
     of_clients: Vec<OpenProblem>,
 ) -> OpenProblems {
+    let Features {
+        handle,
+        history,
+        services,
+        ..
+    } = &*shared.features;
     let (clock, is_complete) = (handle.clock(), conditions.is_some());
     let mut all = conditions.unwrap_or_default();
     all.extend(of_clients);
     all.extend(client_limits::of_other_listeners(
-        &handle.catalog().counters,
+        &services.catalog().counters,
     ));
-    let store_users = handle.catalog().store_users.open();
+    let store_users = services.catalog().store_users.open();
     all.extend(store_users.into_iter().map(problems::of_store_user));
     let has_quorum = handle.read(|node| {
-        let report = status(
-            node,
-            not_alive,
-            clock,
-            Time::ZERO,
-            handle.waits_for(),
-            handle.paths(),
-            handle.store(),
-        );
+        let report = status(shared, node, not_alive, Time::ZERO);
         all.extend(problems::of_agent(
             &report,
             why_not_ready(node, clock.now()).as_deref(),
@@ -80,7 +79,7 @@ pub(in crate::api) fn open_problems(
         if node.is_unverified() {
             all.push(problems::of_suspended_vote(&report.status.name));
         }
-        let troubled = troubled_members(handle, node, not_alive);
+        let troubled = troubled_members(&shared.features, node, not_alive);
         all.extend(problems::of_members(
             &troubled,
             history::millis_of(SystemTime::now()),
@@ -89,7 +88,7 @@ pub(in crate::api) fn open_problems(
     });
     if has_quorum {
         all.extend(
-            handle
+            history
                 .failing_apps()
                 .into_iter()
                 .map(problems::of_failing_app),
@@ -99,18 +98,22 @@ pub(in crate::api) fn open_problems(
 }
 
 /// The members that are expected to work, and may have a problem.
-fn troubled_members(handle: &Handle, node: &Node, not_alive: &[MemberInfo]) -> Vec<TroubledMember> {
+fn troubled_members(
+    features: &Features,
+    node: &Node,
+    not_alive: &[MemberInfo],
+) -> Vec<TroubledMember> {
     let expected = not_alive.iter().filter(|member| match member.state {
         State::Alive | State::Left => false,
         State::Suspect | State::Degraded => true,
         State::Unreachable | State::Dead => node.is_missing(member.name.as_str()),
     });
-    let alive = handle.rejoining_members().into_iter().chain([node.me()]);
+    let alive = features.rejoining.members().into_iter().chain([node.me()]);
     let alive: Vec<_> = alive
         .filter(|member| member.state == State::Alive)
         .collect();
     let describe = |member: &MemberInfo| TroubledMember {
-        report: handle.describe_as_known(member),
+        report: features.history.describe_as_known(member),
         // This agent's own wait is the problem `not-admitted`.
         is_rejoining: !member.is_self && node.awaits_readmission(member.name.as_str()),
     };

@@ -32,6 +32,9 @@ impl Handler {
             let detail = format!("at most {most} members can be measured at once, not {named}");
             return Err(ApiError::invalid(detail));
         }
-        json(StatusCode::OK, &*self.handle.rtt(selection).await?)
+        json(
+            StatusCode::OK,
+            &*self.features.latency.rtt(selection).await?,
+        )
     }
 }

@@ -41,7 +41,12 @@ impl Handler {
         let min_hold = min_hold
             .ok_or_else(|| ApiError::invalid("`min_hold` must be a duration, such as 30s"))?;
         let user = self.user_of(caller).await;
-        match self.handle.begin_run(held, min_hold, due, user).await {
+        match self
+            .features
+            .locks
+            .begin_run(held, min_hold, due, user)
+            .await
+        {
             Ok(decision) => json(StatusCode::OK, &shapes::run_decision(&decision)),
             Err(CommandError::Lock(LockError::TooManyLocks)) => Err(ApiError::new(
                 Kind::LocksFull,
@@ -58,7 +63,7 @@ impl Handler {
     ) -> Result<Response<ResponseBody>> {
         let (held, outcome) = ((name("lock name", of)?, run_token(query)?), outcome(query)?);
         let end = move |node: &mut Node, now| node.end_run(held, outcome, now);
-        self.handle.operate_on_lock(end).await?;
+        self.features.locks.operate(end).await?;
         Ok(empty(StatusCode::NO_CONTENT))
     }
 
@@ -73,7 +78,10 @@ impl Handler {
             .document(headers, body, MISSED_BYTES, MISSED_EXAMPLE)
             .await?;
         let user = self.user_of(caller).await;
-        self.handle.record_missed_run(of, missed, user).await?;
+        self.features
+            .history
+            .record_missed_run(of, missed, user)
+            .await?;
         Ok(empty(StatusCode::NO_CONTENT))
     }
 }

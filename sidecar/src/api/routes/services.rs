@@ -67,7 +67,7 @@ impl Handler {
         let mut selection = self.selection(form, query)?;
         let (since, wait) = (selection.since.take(), selection.wait.take());
         let shared = self.service_answers.join(format!("{selection:?}"));
-        let catalog = self.handle.catalog();
+        let catalog = self.features.services.catalog();
         if let Some(wait) = wait.or(since.map(|_| WAIT)) {
             let changed = catalog.until(|snapshot| {
                 Some(selection.index(snapshot)) != since && selection.refusal(snapshot).is_none()
@@ -105,7 +105,7 @@ impl Handler {
                 .expect("all map keys are strings")
         };
         let text = if size > INLINE_ENDPOINTS {
-            self.handle.run_large(render).await
+            self.features.large_work.run(render).await
         } else {
             render()
         };
@@ -117,7 +117,7 @@ impl Handler {
         app: String,
         is_draining: bool,
     ) -> Result<Response<ResponseBody>> {
-        self.handle.drain_app(app, is_draining).await?;
+        self.features.services.drain_app(app, is_draining).await?;
         Ok(empty(StatusCode::NO_CONTENT))
     }
 
@@ -134,7 +134,7 @@ impl Handler {
                 _ => return Err(unknown_parameter(key, "locks")),
             }
         }
-        self.handle.drain_member(drain).await?;
+        self.features.services.drain_member(drain).await?;
         Ok(empty(StatusCode::NO_CONTENT))
     }
 

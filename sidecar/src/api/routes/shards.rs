@@ -52,14 +52,18 @@ impl Handler {
             if signed_shards.as_ref().is_some_and(is_foreign) {
                 return Err(ShardError::CannotResume.into());
             }
-            Ok(self.handle.join_group(new, resumption, owned).await?)
+            Ok(self
+                .features
+                .shards
+                .join_group(new, resumption, owned)
+                .await?)
         };
         let stream = LeaseStream::open(request, start).await?;
         if let Some(WorkerUpdate::Refused(error)) = stream.first() {
             return Err(error.clone().into());
         }
         let clock = stream.client_clock();
-        let body = WorkerBody::new(&self.handle, stream);
+        let body = WorkerBody::new(&self.features, stream);
         let mut response = lines(ResponseBody::Worker(Box::new(body)));
         clock.stamp(response.headers_mut());
         Ok(response)
@@ -75,7 +79,7 @@ impl Handler {
     ) -> Result<Response<ResponseBody>> {
         let (group, worker) = (group_name(group)?, required_session(query)?);
         let shards = self.shard_tokens(headers, body).await?;
-        self.handle.release_shards(group, worker, shards).await?;
+        self.features.shards.release(group, worker, shards).await?;
         Ok(empty(StatusCode::NO_CONTENT))
     }
 
@@ -94,7 +98,7 @@ impl Handler {
         let convert =
             |of: &FailedShard| Ok((of.shard.shard, Token(of.shard.token), failure(&of.failure)?));
         let failed = given.shards.iter().map(convert).collect::<Result<_>>()?;
-        self.handle.fail_shards(group, worker, failed).await?;
+        self.features.shards.fail(group, worker, failed).await?;
         Ok(empty(StatusCode::NO_CONTENT))
     }
 
@@ -105,7 +109,7 @@ impl Handler {
         query: &[(String, String)],
     ) -> Result<Response<ResponseBody>> {
         let (group, worker) = (group_name(group)?, required_session(query)?);
-        self.handle.record_lost_shards(&group, worker)?;
+        self.features.shards.record_loss(&group, worker)?;
         Ok(empty(StatusCode::NO_CONTENT))
     }
 
@@ -116,7 +120,7 @@ impl Handler {
         query: &[(String, String)],
     ) -> Result<Response<ResponseBody>> {
         let (group, worker) = (group_name(group)?, required_session(query)?);
-        self.handle.leave_group(group, worker).await?;
+        self.features.shards.leave_group(group, worker).await?;
         Ok(empty(StatusCode::ACCEPTED))
     }
 
@@ -148,7 +152,7 @@ impl Handler {
     }
 
     async fn show_shards(&self, query: ShardQuery) -> Result<Response<ResponseBody>> {
-        match self.handle.inspect_shards(query).await? {
+        match self.features.shards.inspect(query).await? {
             ShardAnswer::Groups(groups) => json(StatusCode::OK, &shapes::shard_groups(&groups)),
             ShardAnswer::Table(table) => {
                 let table = shapes::shard_table(&table, self.handle.clock());

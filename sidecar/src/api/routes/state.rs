@@ -13,11 +13,10 @@ use super::version::Version;
 use super::waiting::{self, Freshness};
 use crate::access::Class;
 use crate::agent::events::Types;
-use crate::agent::{Paths, StoreMetrics};
 use crate::api::body::member_list::MemberList;
 use crate::api::body::{Chunked, EventStream, ResponseBody};
 use crate::api::error::{ApiError, Kind};
-use crate::clock::Clock;
+use crate::api::state::Shared;
 use crate::problems::{SLOW_DISK_ADVICE, describe_slow_disk};
 use crate::shapes::{self, Cursor, STATES};
 
@@ -42,25 +41,14 @@ impl Handler {
         json(
             code,
             &self.handle.read(|node| {
-                let waits_for = self.handle.waits_for();
                 let not_alive: Vec<_> = node.members_not_alive().collect();
-                let paths = self.handle.paths();
-                let mut report = status(
-                    node,
-                    &not_alive,
-                    clock,
-                    self.started,
-                    waits_for,
-                    paths,
-                    self.handle.store(),
-                );
+                let mut report = status(self, node, &not_alive, self.started);
                 super::timing::describe(&mut report, node, clock.now());
-                let listeners = self.handle.listeners();
                 report.sessions = Some(self.sessions.count() as u64);
                 report.access = class.map(|class| class.as_str().to_owned());
                 report.read_restricted = self.rules().restricts_reading();
-                report.http = listeners.http;
-                (report.dns, report.consul_http) = (listeners.dns, listeners.consul_http);
+                report.http = self.info.http;
+                (report.dns, report.consul_http) = (self.info.dns, self.info.consul_http);
                 report
             }),
         )
@@ -99,7 +87,7 @@ impl Handler {
         }
         self.wait_until_fresh(&freshness).await?;
         self.wait_for_records().await;
-        let mut listing = MemberList::members(&self.handle, |info| filter.passes(info));
+        let mut listing = MemberList::members(&self.features, |info| filter.passes(info));
         let first = listing.next_chunk().unwrap_or_default();
         if listing.is_done() {
             return Ok(whole(StatusCode::OK, "application/json", first.into()));
@@ -143,7 +131,10 @@ impl Handler {
         let Some(info) = self.handle.read(|node| node.member(name)) else {
             return Err(no_such_member(name));
         };
-        json(StatusCode::OK, &self.handle.describe_member(&info))
+        json(
+            StatusCode::OK,
+            &self.features.history.describe_member(&info),
+        )
     }
 
     pub(super) async fn events(
@@ -178,10 +169,10 @@ impl Handler {
         // The coordinator is polled for these changes only while a client requests their events.
         let mut watching = Vec::new();
         if types.names_locks() {
-            watching.push(self.watch_locks().await?);
+            watching.push(self.features.locks.watch().await?);
         }
         if types.names_shards() {
-            watching.push(self.handle.watch_shards().await?);
+            watching.push(self.features.shards.watch().await?);
         }
         let is_polled = !watching.is_empty();
         let stream = EventStream::new(self, since, (types, watching), self.keep_alive);
@@ -210,14 +201,13 @@ pub(super) fn no_such_member(name: &str) -> ApiError {
 
 /// The status without the timing. That and `not_alive` each take a pass over all members.
 pub(super) fn status(
+    shared: &Shared,
     node: &Node,
     not_alive: &[MemberInfo],
-    clock: &Clock,
     started: muster_swim::Time,
-    waits_for: Option<String>,
-    paths: Paths,
-    store: Option<&StoreMetrics>,
 ) -> shapes::StatusReport {
+    let clock = shared.handle.clock();
+    let (waits_for, store) = (shared.handle.waits_for(), shared.info.store.as_ref());
     let me = node.me();
     let agreement = node.agreement(clock.now());
     let states = STATES.into_iter();
@@ -267,9 +257,21 @@ pub(super) fn status(
         lifecycle: lifecycle.as_str().into(),
         waits_for,
         awaits: awaits(node, clock.now()),
-        config: paths.config.map(|path| path.display().to_string()),
-        data_dir: paths.data_dir.map(|path| path.display().to_string()),
-        key_file: paths.key_file.map(|path| path.display().to_string()),
+        config: shared
+            .info
+            .config
+            .as_ref()
+            .map(|path| path.display().to_string()),
+        data_dir: shared
+            .info
+            .data_dir
+            .as_ref()
+            .map(|path| path.display().to_string()),
+        key_file: shared
+            .features
+            .cluster
+            .key_file()
+            .map(|path| path.display().to_string()),
         pid: std::process::id(),
         uptime_ms: u64::try_from(uptime).unwrap_or(u64::MAX),
         digest: format!("{:016x}", node.digest()),

@@ -8,7 +8,7 @@ use muster_swim::{Deferral, LockError, LockInfo, LockSteering, Name, Node, Token
 
 use super::handler::{Handler, RequestBody, Result, empty, json, unknown_parameter};
 use super::leases::{failure, required_token};
-use crate::agent::{CommandError, LockCommand};
+use crate::agent::CommandError;
 use crate::api::body::ResponseBody;
 use crate::api::error::{ApiError, Kind};
 use crate::api::listener::Caller;
@@ -44,9 +44,9 @@ impl Handler {
                 .document(headers, body, FAILURE_BYTES, FAILURE_EXAMPLE)
                 .await?,
         )?;
-        self.handle.record_failed_holder(token, &failure);
+        self.features.locks.record_failed_holder(token, &failure);
         let fail = move |node: &mut Node, now| node.fail_lock(name, token, failure, now);
-        self.handle.operate_on_lock(fail).await?;
+        self.features.locks.operate(fail).await?;
         Ok(empty(StatusCode::NO_CONTENT))
     }
 
@@ -65,7 +65,7 @@ impl Handler {
                 _ => return Err(unknown_parameter(key, "to, timeout")),
             }
         }
-        let list = async || self.list_locks(LockCommand::List(Some(of.clone()))).await;
+        let list = async || self.list_locks(Some(of.clone())).await;
         let token_of = |locks: &[LockInfo]| Some(locks.first()?.holder.as_ref()?.token);
         let before = list().await?;
         let token =
@@ -73,7 +73,12 @@ impl Handler {
         let timeout = match timeout {
             Some(timeout) => timeout,
             None => {
-                let own = self.handle.lock_succession(of.clone()).await?.stop_timeout;
+                let own = self
+                    .features
+                    .locks
+                    .succession(of.clone())
+                    .await?
+                    .stop_timeout;
                 MOVE_TIMEOUT.max(own.unwrap_or_default())
             }
         };
@@ -118,7 +123,7 @@ impl Handler {
         let propose =
             move |node: &mut Node, now| node.propose_failover((name, token), failure, lasted, now);
         let mut failover = Failover::default();
-        if let Some(deferral) = self.handle.lock_deferral(propose).await? {
+        if let Some(deferral) = self.features.locks.deferral(propose).await? {
             let (why, left_ms) = match deferral {
                 Deferral::Paused { left_ms } => ("paused", left_ms),
                 Deferral::BackingOff { left_ms } => ("backing-off", left_ms),
@@ -177,11 +182,15 @@ impl Handler {
     ) -> std::result::Result<(), CommandError> {
         let user = self.user_of(caller).await;
         let steer = move |node: &mut Node, now| node.steer_lock(lock, steering, user, now);
-        self.handle.operate_on_lock(steer).await
+        self.features.locks.operate(steer).await
     }
 
     pub(super) async fn lock_waiters(&self, of: &str) -> Result<Response<ResponseBody>> {
-        let succession = self.handle.lock_succession(name("lock name", of)?).await?;
+        let succession = self
+            .features
+            .locks
+            .succession(name("lock name", of)?)
+            .await?;
         json(StatusCode::OK, &shapes::lock_waiters(&succession))
     }
 }

@@ -15,7 +15,7 @@ const CHANGES_BYTES: usize = 16 * limits::TAGS_BYTES;
 
 impl Handler {
     pub(super) fn tags(&self) -> Result<Response<ResponseBody>> {
-        let (state, mut list) = (self.handle.tags(), TagList::default());
+        let (state, mut list) = (self.features.tags.current(), TagList::default());
         for (key, value) in state.published.iter() {
             let is_configured = state.configured.value(key) == Some(value);
             let mut tag = Tag::default();
@@ -57,7 +57,7 @@ impl Handler {
     }
 
     async fn apply_tags(&self, changes: TagChanges) -> Result<Response<ResponseBody>> {
-        self.handle.change_tags(changes).await?;
+        self.features.tags.change(changes).await?;
         Ok(self.published())
     }
 }

@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use muster_swim::Node;
+use muster_swim::{Node, View};
 use smol::Timer;
 use smol::future::or;
 
 use super::handler::{Handler, Result};
 use super::table::Endpoint;
 use super::version::Version;
-use crate::agent::{Command, Outcome};
+use crate::agent::ViewRequest;
 use crate::api::error::{ApiError, Kind};
 use crate::api::request::query::parameters;
 
@@ -78,7 +78,7 @@ impl Handler {
         };
         let fresh = async {
             if consistent {
-                let answer = self.command(Command::ConfirmView).await;
+                let answer = self.request_view(ViewRequest::Confirm).await;
                 // The usual warning that the request may still take effect does not apply to a
                 // read.
                 answer.map_err(|error| match error.is(Kind::Unanswered) {
@@ -131,13 +131,18 @@ impl Handler {
         self.wait(timeout, self.until(is_reached), late).await
     }
 
-    /// Runs a command that the coordinator must answer within `timeout`.
-    pub(super) async fn ask(&self, command: Command, timeout: Duration) -> Result<Outcome> {
+    /// Sends a request that the coordinator must answer within `timeout`.
+    pub(super) async fn ask(&self, request: ViewRequest, timeout: Duration) -> Result<View> {
         let late = || {
             let error = muster_swim::AskError::Unanswered;
             ApiError::new(Kind::Unanswered, error.to_string())
         };
-        self.wait(timeout, self.command(command), late).await
+        self.wait(timeout, self.request_view(request), late).await
+    }
+
+    async fn request_view(&self, request: ViewRequest) -> Result<View> {
+        let view = self.features.cluster.request_view(request).await;
+        view.map_err(|error| self.cluster_problem(error))
     }
 
     /// Waits until `check` returns a value, or the agent stops.

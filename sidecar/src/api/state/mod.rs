@@ -1,5 +1,6 @@
 //! The state that all listeners and responses share.
 
+pub(super) mod agent_info;
 pub(super) mod client_limits;
 pub(super) mod ledger_owners;
 pub(super) mod member_table;
@@ -14,6 +15,7 @@ use std::sync::Arc;
 
 use hyper::body::Bytes;
 
+use self::agent_info::AgentInfo;
 use self::ledger_owners::LedgerOwners;
 use self::member_table::MemberTable;
 use self::receipts::Receipts;
@@ -23,7 +25,7 @@ use super::listener::ListenerTraffic;
 use super::shared_answers::SharedAnswers;
 use crate::access::Rules;
 use crate::agent::resume_key::ResumeKey;
-use crate::agent::{Handle, UserNames};
+use crate::agent::{Features, Handle, UserNames};
 
 /// Set when the server stops. Streams then end once they have sent everything.
 pub(crate) type Stopping = Rc<Cell<bool>>;
@@ -31,6 +33,8 @@ pub(crate) type Stopping = Rc<Cell<bool>>;
 /// The state that all listeners share.
 pub(crate) struct Shared {
     pub(crate) handle: Handle,
+    pub(crate) features: Rc<Features>,
+    pub(crate) info: AgentInfo,
     pub(crate) sessions: Rc<Sessions>,
     pub(crate) secrets: Rc<Secrets>,
     pub(crate) ledger_owners: LedgerOwners,
@@ -52,13 +56,16 @@ impl Shared {
     }
 
     pub(crate) fn rules(&self) -> Arc<Rules> {
-        self.handle.rules().get()
+        self.features.rules.get()
     }
 
-    pub(crate) fn new(handle: Handle) -> Shared {
+    pub(crate) fn new(features: Rc<Features>, info: AgentInfo) -> Shared {
+        let handle = features.handle.clone();
         Shared {
             started: handle.clock().now(),
             handle,
+            features,
+            info,
             sessions: Rc::default(),
             secrets: Rc::new(Secrets::new(ResumeKey::generate())),
             ledger_owners: LedgerOwners::default(),

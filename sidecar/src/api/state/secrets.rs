@@ -1,7 +1,7 @@
 //! Signs and verifies what a client presents to resume a lock, a worker or an app.
 //!
 //! A restarted agent and a new coordinator know nothing else about the earlier holders, so they
-//! must believe it. Release 0.6 skips the signatures, which lets a client outlast a downgrade.
+//! must believe it.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::agent::resume_key::{ResumeKey, SIGNATURE_BYTES};
 
-/// The last byte of a signed secret. An unsigned one ends with UTF-8 or a varint, so not with this.
+/// The last byte of a signed secret.
 const SIGNED: u8 = 0xff;
 
 /// The number of the optional field that has the signature (design: Releases).
@@ -34,15 +34,6 @@ pub(crate) struct Secrets {
 pub(crate) enum LeaseKind {
     Lock,
     Worker,
-}
-
-/// The result of checking what a client has presented.
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Verified<T> {
-    Valid(T),
-    /// It has the form that release 0.6 issues.
-    Unsigned,
-    Invalid,
 }
 
 /// What a client held when it was sent a secret.
@@ -99,17 +90,12 @@ impl Secrets {
         Base64UrlUnpadded::encode_string(&bytes)
     }
 
-    pub(crate) fn verify_lease(&self, kind: LeaseKind, secret: &str) -> Verified<Held> {
-        match Base64UrlUnpadded::decode_vec(secret) {
-            Ok(bytes) if bytes.last() != Some(&SIGNED) => Verified::Unsigned,
-            Ok(bytes) => self
-                .held(kind, &bytes)
-                .map_or(Verified::Invalid, Verified::Valid),
-            Err(_) => Verified::Invalid,
+    /// `None` unless an earlier process of this agent has signed the secret.
+    pub(crate) fn verify_lease(&self, kind: LeaseKind, secret: &str) -> Option<Held> {
+        let bytes = Base64UrlUnpadded::decode_vec(secret).ok()?;
+        if bytes.last() != Some(&SIGNED) {
+            return None;
         }
-    }
-
-    fn held(&self, kind: LeaseKind, bytes: &[u8]) -> Option<Held> {
         let end = bytes.len().checked_sub(SUFFIX_BYTES)?;
         let (message, rest) = bytes.split_at(end + 2);
         if !self
@@ -141,18 +127,13 @@ impl Secrets {
         format!("{value}{APP_SIGNATURE}{signature}")
     }
 
-    pub(crate) fn verify_app(&self, app: &str, signed: &str) -> Verified<()> {
+    pub(crate) fn verify_app(&self, app: &str, signed: &str) -> bool {
         let Some((value, signature)) = signed.split_once(APP_SIGNATURE) else {
-            return Verified::Unsigned;
+            return false;
         };
         let signature = Base64UrlUnpadded::decode_vec(signature).unwrap_or_default();
-        match self
-            .key
+        self.key
             .verifies(&app_subject(app), value.as_bytes(), &signature)
-        {
-            true => Verified::Valid(()),
-            false => Verified::Invalid,
-        }
     }
 }
 
@@ -174,7 +155,7 @@ mod tests {
         Secrets::new(secrets.key)
     }
 
-    /// The secret of a worker as release 0.6 issues it.
+    /// The secret of a worker as the core issues it.
     fn unsigned() -> String {
         let secret = (7u64, 9u64, 1u64, "m1", "orders", limits::GROUP_SHARDS);
         Base64UrlUnpadded::encode_string(&encode(&secret))
@@ -188,29 +169,25 @@ mod tests {
             shards: [0, 9, limits::GROUP_SHARDS - 1].into(),
         };
         let signed = issuer.sign_lease(kind, &unsigned(), &held);
-        assert_eq!(issuer.verify_lease(kind, &signed), Verified::Invalid);
+        assert_eq!(issuer.verify_lease(kind, &signed), None);
         let other_host = Secrets::new(ResumeKey::generate());
-        assert_eq!(other_host.verify_lease(kind, &signed), Verified::Invalid);
+        assert_eq!(other_host.verify_lease(kind, &signed), None);
 
         let next = restarted(issuer);
-        assert_eq!(next.verify_lease(kind, &signed), Verified::Valid(held));
-        assert_eq!(
-            next.verify_lease(LeaseKind::Lock, &signed),
-            Verified::Invalid
-        );
-        assert_eq!(next.verify_lease(kind, &unsigned()), Verified::Unsigned);
+        assert_eq!(next.verify_lease(kind, &signed), Some(held));
+        assert_eq!(next.verify_lease(LeaseKind::Lock, &signed), None);
+        assert_eq!(next.verify_lease(kind, &unsigned()), None);
         let bytes = Base64UrlUnpadded::decode_vec(&signed).unwrap();
         for at in 0..bytes.len() {
             let mut edited = bytes.clone();
             edited[at] ^= 1;
             for forged in [&edited[..], &bytes[at + 1..]] {
                 let verified = next.verify_lease(kind, &Base64UrlUnpadded::encode_string(forged));
-                assert!(!matches!(verified, Verified::Valid(_)), "byte {at}");
+                assert_eq!(verified, None, "byte {at}");
             }
         }
     }
 
-    /// Release 0.6 has the same parser.
     #[test]
     fn the_core_reads_a_signed_secret_with_all_shards_of_the_largest_group() {
         let held = Held {
@@ -229,18 +206,14 @@ mod tests {
     fn the_value_of_an_app_is_valid_only_unchanged_and_for_that_app() {
         let secrets = Secrets::new(ResumeKey::generate());
         let signed = secrets.sign_app("web", "owners=7.1");
-        assert_eq!(secrets.verify_app("web", &signed), Verified::Valid(()));
-        assert_eq!(secrets.verify_app("web", "owners=7.1"), Verified::Unsigned);
+        assert!(secrets.verify_app("web", &signed));
+        assert!(!secrets.verify_app("web", "owners=7.1"));
         for (app, forged) in [
             ("db", signed.clone()),
             ("web", signed.replace("7.1", "7.2")),
             ("web", format!("{signed}&owners=7.2")),
         ] {
-            assert_eq!(
-                secrets.verify_app(app, &forged),
-                Verified::Invalid,
-                "{forged}"
-            );
+            assert!(!secrets.verify_app(app, &forged), "{forged}");
         }
     }
 }

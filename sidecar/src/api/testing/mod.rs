@@ -5,29 +5,34 @@ pub(crate) mod client;
 pub(crate) mod openapi;
 mod reply;
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
+use std::future::poll_fn;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::Duration;
 
 use muster_swim::{
-    Action, Config, Epoch, Identity, Instance, Key, Keyring, Name, Node, PersistentState,
-    Plaintext, State, Stop, StreamEnd, StreamId, Tags, Ticket, Time, View, VoterKey,
+    Action, Config, Epoch, Identity, Instance, Key, Keyring, LedgerAnswer, Name, Node,
+    PersistentState, Plaintext, State, Stop, StreamEnd, StreamId, Tags, Time, View, VoterKey,
 };
 use smol::LocalExecutor;
 use smol::channel::{Receiver, Sender, bounded};
-use smol::future::{or, yield_now, zip};
+use smol::future::or;
 use tempfile::TempDir;
 
-use self::client::{Reply, within};
 use super::listener::tcp::{HttpListener, bind_http};
 use super::server::{Bounds, run};
 use super::state::Shared;
+use super::state::secrets::Secrets;
 use crate::access::{Access, Lists, Rules};
 use crate::agent::events::EventLog;
-use crate::agent::{Command, CommandError, Handle, Outcome, Paths, Request, outcome};
+use crate::agent::resume_key::ResumeKey;
+use crate::agent::testing::StandIn;
+use crate::agent::{
+    CommandError, Features, Handle, JobQueue, KeySettings, LedgerCommand, ViewRequest,
+};
 use crate::clock::Clock;
 use crate::shapes::{self, Event};
 
@@ -37,19 +42,30 @@ pub(crate) const ORIGIN: u64 = 1_767_322_645_123_456;
 /// A member that serves the API, and its peers.
 pub(crate) struct World {
     pub(crate) handle: Handle,
+    pub(crate) features: Rc<Features>,
+    pub(crate) secrets: Rc<Secrets>,
+    /// The test answers in place of these members.
+    pub(crate) coordinator: Rc<StandIn<ViewRequest, View>>,
+    pub(crate) survivors: Rc<StandIn<Vec<Name>, ()>>,
+    pub(crate) ledger_holders: Rc<StandIn<LedgerCommand, LedgerAnswer>>,
+    /// The result of the next reload. Without one, a reload fails.
+    pub(crate) reload: Cell<Option<Reloaded>>,
     pub(crate) path: PathBuf,
     pub(crate) access: Access,
     pub(crate) bounds: Bounds,
     http: RefCell<Option<HttpListener>>,
+    http_hosts: Cell<Vec<String>>,
     net: RefCell<Net>,
-    requests: Receiver<Request>,
-    asked: RefCell<VecDeque<Request>>,
-    /// The requests that are waiting for the result of a key command.
-    key_requests: RefCell<BTreeMap<Ticket, Sender<Result<Outcome, CommandError>>>>,
+    jobs: RefCell<JobQueue>,
+    /// Runs the tasks of the features.
+    agent_tasks: Rc<LocalExecutor<'static>>,
     /// Runs the background tasks of clients.
     client_tasks: LocalExecutor<'static>,
     _folder: TempDir,
 }
+
+/// The settings that need a restart, or the errors.
+type Reloaded = Result<Vec<&'static str>, Vec<String>>;
 
 #[derive(Default)]
 struct Net {
@@ -157,19 +173,27 @@ impl World {
     fn with(capacity: usize, config: Config, memory: PersistentState) -> World {
         let clock = Clock::start();
         let folder = TempDir::new().expect("a temporary folder");
-        let log = Rc::new(RefCell::new(EventLog::new(ORIGIN, capacity)));
+        let log = EventLog::new(ORIGIN, capacity);
         let node = node(0, &[("zone", "west")], config, memory, clock.now());
-        let (handle, requests) = Handle::new(node, log, clock);
+        let agent_tasks = Rc::default();
+        let (handle, jobs) = Handle::new(node, log, clock, &agent_tasks);
+        let mut features = Features::new(&handle);
         let world = World {
+            coordinator: Rc::clone(features.cluster.coordinator.insert(Rc::default())),
+            survivors: Rc::clone(features.cluster.survivors.insert(Rc::default())),
+            ledger_holders: Rc::clone(features.ledgers.holders.insert(Rc::default())),
+            reload: Cell::new(None),
+            secrets: Rc::new(Secrets::new(ResumeKey::generate())),
             handle,
+            features: Rc::new(features),
             path: folder.path().join("s.sock"),
             access: Access::default(),
             bounds: Bounds::default(),
             http: RefCell::default(),
+            http_hosts: Cell::default(),
             net: RefCell::default(),
-            requests,
-            asked: RefCell::default(),
-            key_requests: RefCell::default(),
+            jobs: RefCell::new(jobs),
+            agent_tasks,
             client_tasks: LocalExecutor::new(),
             _folder: folder,
         };
@@ -177,10 +201,19 @@ impl World {
         world
     }
 
+    /// The state of a server for `n0`.
+    pub(crate) fn shared(&self) -> Shared {
+        Shared {
+            secrets: Rc::clone(&self.secrets),
+            ..Shared::new(Rc::clone(&self.features), super::AgentInfo::default())
+        }
+    }
+
     /// Also serves a TCP listener in the next run.
     pub(crate) fn open_http(&self, hosts: &[&str]) -> SocketAddr {
-        let hosts: Vec<String> = hosts.iter().map(ToString::to_string).collect();
-        let listener = bind_http((Ipv4Addr::LOCALHOST, 0).into(), &hosts).expect("a free port");
+        self.http_hosts
+            .set(hosts.iter().map(ToString::to_string).collect());
+        let listener = bind_http((Ipv4Addr::LOCALHOST, 0).into()).expect("a free port");
         let addr = listener.addr();
         *self.http.borrow_mut() = Some(listener);
         addr
@@ -209,9 +242,10 @@ impl World {
     pub(crate) fn set_keys(&self, number: usize, keys: &[u8], plaintext: Plaintext) {
         let keys = keys.iter().map(|number| (key(*number), None)).collect();
         let ring = Keyring::new(1, keys).expect("a ring");
-        self.handle.set_paths(Paths {
-            key_file: Some(self.path.with_file_name("keys")),
-            ..self.handle.paths()
+        self.features.cluster.configure(KeySettings {
+            file: Some(self.path.with_file_name("keys")),
+            grace: Duration::from_secs(3600),
+            is_grace_given: true,
         });
         self.call(number, |node, now| {
             node.set_keys(Some(ring), plaintext, now)
@@ -267,7 +301,7 @@ impl World {
         shapes::event(&event, clock)
     }
 
-    /// Serves the socket and executes commands while `client` runs, all on this thread.
+    /// Serves the socket and runs jobs while `client` runs, all on this thread.
     pub(crate) fn run<T>(&self, client: impl AsyncFnOnce(&LocalExecutor<'_>) -> T) -> T {
         let (_keep, stop) = bounded::<()>(1);
         self.run_until(client, stop)
@@ -280,17 +314,16 @@ impl World {
         stop: Receiver<()>,
     ) -> T {
         let listener = super::bind(&self.path, &self.access).expect("a free path");
-        let shared = Shared::new(self.handle.clone());
+        let shared = self.shared();
         let http = self.http.borrow_mut().take();
-        self.handle.rules().replace(Rules::new(Lists {
+        self.features.rules.replace(Rules::new(Lists {
             access: self.access.clone(),
-            http_hosts: http.iter().flat_map(|http| http.hosts.clone()).collect(),
+            http_hosts: self.http_hosts.take(),
             ..Lists::default()
         }));
         let monitoring = None;
         let tcp = super::TcpListeners { http, monitoring };
-        let (executor, agent_tasks) = (LocalExecutor::new(), Rc::new(LocalExecutor::new()));
-        self.handle.set_executor(&agent_tasks);
+        let executor = LocalExecutor::new();
         let server = async {
             let stopped = async {
                 let _sent_or_closed = stop.recv().await;
@@ -298,10 +331,12 @@ impl World {
             run(listener, tcp, shared, self.bounds, stopped).await;
             std::future::pending().await
         };
-        let commands = async { or(self.execute_commands(), self.clean_up_dropped()).await };
         // The futures of long tests are large, and a debug build copies them on the stack.
         let client = self.client_tasks.run(Box::pin(client(&executor)));
-        smol::block_on(agent_tasks.run(executor.run(or(or(client, server), commands))))
+        smol::block_on(
+            self.agent_tasks
+                .run(executor.run(or(or(client, server), self.run_jobs()))),
+        )
     }
 
     /// Like [`World::run`], but the timers of `n0` fire as they do in the agent's loop.
@@ -321,114 +356,35 @@ impl World {
         self.client_tasks.spawn(task)
     }
 
-    /// Executes commands as the agent's loop does.
-    async fn execute_commands<T>(&self) -> T {
-        while let Ok(request) = self.requests.recv().await {
-            if needs_other_members(&request.command) {
-                self.asked.borrow_mut().push_back(request);
-                continue;
-            }
-            if let Command::Keys(command) = request.command {
-                let change = command.with_grace(Duration::from_secs(3600));
-                let ticket = self.call(0, |node, now| node.change_keys(change, now));
-                self.key_requests
-                    .borrow_mut()
-                    .insert(ticket, request.answer);
-                self.settle();
-                continue;
-            }
-            if self.net.borrow().stopped {
-                let _ = request.answer.try_send(Err(CommandError::Stopping));
-                continue;
-            }
-            let Some(request) = request.offer_to_features(&self.handle, self.handle.clock().now())
-            else {
-                self.drain(0);
-                self.settle();
-                continue;
-            };
-            let result = self.apply(request.command);
-            self.settle();
-            // The send fails if the client has disconnected.
-            let _ = request.answer.try_send(result);
-        }
-        std::future::pending().await
-    }
-
-    /// Cleans up after dropped requests as the agent's loop does.
-    async fn clean_up_dropped<T>(&self) -> T {
-        let jobs = self.handle.due_jobs();
-        while let Ok(job) = jobs.recv().await {
-            self.handle.run_job(job, self.handle.clock().now());
+    /// Runs jobs as the agent's loop does.
+    async fn run_jobs<T>(&self) -> T {
+        loop {
+            let job = poll_fn(|context| self.jobs.borrow_mut().poll_next(context)).await;
+            job(self.handle.clock().now());
             self.drain(0);
             self.settle();
-        }
-        std::future::pending().await
-    }
-
-    fn apply(&self, command: Command) -> Result<Outcome, CommandError> {
-        match command {
-            Command::Join { seeds } => self.call(0, |node, now| node.join(&seeds, now))?,
-            Command::Leave => {
-                self.call(0, |node, now| node.leave(now));
-                self.settle();
-                // Leaving waits until the latest app updates have been sent.
-                let began = self.handle.clock().now();
-                while !self.net.borrow().stopped {
-                    let waited = self.handle.clock().now().since(began);
-                    assert!(waited < Duration::from_secs(10), "n0 did not leave");
-                    std::thread::yield_now();
-                    self.call(0, |node, now| node.handle_timeout(now));
-                    self.settle();
-                }
+            if self.features.control.take_leave_request() {
+                self.leave();
             }
-            // There are no other voters to query.
-            Command::Protocols => {}
-            Command::ConfirmView
-            | Command::SetTag { .. }
-            | Command::RemoveTag { .. }
-            | Command::Remove { .. }
-            | Command::Recover { .. }
-            | Command::App(_)
-            | Command::Calls(_)
-            | Command::Ledgers(_)
-            | Command::Locks(_)
-            | Command::Keys(_) => {
-                unreachable!("these commands are answered asynchronously")
+            if let Some(client) = self.features.control.take_reload_request() {
+                client.send(self.reload.take().ok_or(CommandError::Stopping));
             }
         }
-        Ok(Outcome::Done)
     }
 
-    /// Waits for the next request to the coordinator, which the test must answer.
-    pub(crate) async fn next_request(&self) -> Request {
-        within("a request to the coordinator", async {
-            loop {
-                if let Some(request) = self.asked.borrow_mut().pop_front() {
-                    return request;
-                }
-                yield_now().await;
-            }
-        })
-        .await
-    }
-
-    /// Runs a request, and replies with `answer` in place of the coordinator. Returns the response
-    /// and the command that the request produced.
-    pub(crate) async fn answered(
-        &self,
-        request: impl Future<Output = Reply>,
-        answer: Result<Outcome, CommandError>,
-    ) -> (Reply, Command) {
-        let coordinator = async {
-            let Request {
-                command,
-                answer: place,
-            } = self.next_request().await;
-            place.try_send(answer).expect("the request is still open");
-            command
-        };
-        zip(request, coordinator).await
+    fn leave(&self) {
+        self.call(0, |node, now| node.leave(now));
+        self.settle();
+        // Leaving waits until the latest app updates have been sent.
+        let began = self.handle.clock().now();
+        while !self.net.borrow().stopped {
+            let waited = self.handle.clock().now().since(began);
+            assert!(waited < Duration::from_secs(10), "n0 did not leave");
+            std::thread::yield_now();
+            self.call(0, |node, now| node.handle_timeout(now));
+            self.settle();
+        }
+        self.features.control.confirm_leave();
     }
 
     /// Calls `f` on member `number`, and then drains its outputs.
@@ -469,7 +425,7 @@ impl World {
         match number.checked_sub(1) {
             None => {
                 self.handle.change(drain);
-                self.handle.deliver();
+                self.features.deliver();
                 self.handle.wake_if_changed();
             }
             Some(peer) => drain(&mut peers[peer]),
@@ -535,12 +491,7 @@ impl World {
                 self.call(of, |node, now| node.handle_keys_kept(ticket, true, now));
             }
             Action::Answered { ticket, answer } => {
-                let asked = self.key_requests.borrow_mut().remove(&ticket);
-                if let Some(place) = asked.or_else(|| self.handle.take_downgrade_client(ticket)) {
-                    place
-                        .try_send(outcome(answer))
-                        .expect("the request is still open");
-                }
+                self.features.cluster.on_answered(ticket, answer)
             }
             Action::Save { .. } => {}
             Action::Stopped(Stop::Left | Stop::NameFree | Stop::NameTaken { .. }) => {
@@ -551,25 +502,6 @@ impl World {
 
     fn number_at(&self, to: SocketAddr) -> Option<usize> {
         (0..=self.net.borrow().peers.len()).find(|number| addr(*number) == to)
-    }
-}
-
-/// Whether other members would answer the command. Here the test does.
-fn needs_other_members(command: &Command) -> bool {
-    match command {
-        Command::ConfirmView
-        | Command::Remove { .. }
-        | Command::Recover { .. }
-        | Command::Ledgers(_) => true,
-        Command::SetTag { .. }
-        | Command::RemoveTag { .. }
-        | Command::App(_)
-        | Command::Calls(_)
-        | Command::Locks(_)
-        | Command::Keys(_)
-        | Command::Protocols
-        | Command::Join { .. }
-        | Command::Leave => false,
     }
 }
 

@@ -9,11 +9,10 @@ use muster_swim::{Config, LedgerAnswer};
 use smol::future::or;
 
 use crate::access::{Access, Lists, Peer, Rules};
-use crate::agent::{Command, CommandError, LedgerCommand, Outcome};
+use crate::agent::{CommandError, LedgerCommand};
 use crate::api::body::ResponseBody;
 use crate::api::listener::{Caller, ListenerName};
 use crate::api::routes::{Handler, ROUTES};
-use crate::api::state::Shared;
 use crate::api::testing::World;
 use crate::api::testing::client::within;
 
@@ -55,14 +54,14 @@ fn handler(world: &World) -> Handler {
         allow_users: vec![ADMIN.to_string()],
         ..Access::default()
     };
-    world.handle.rules().replace(Rules::new(Lists {
+    world.features.rules.replace(Rules::new(Lists {
         access,
         app_users: vec![APP.to_string()],
         app_groups: vec![OTHER_APP.to_string()],
         ..Lists::default()
     }));
     Handler {
-        shared: Shared::new(world.handle.clone()).into(),
+        shared: world.shared().into(),
         listener: ListenerName::Socket,
         keep_alive: world.bounds.keep_alive,
         body_timeout: world.bounds.body_timeout,
@@ -139,11 +138,11 @@ fn an_app_is_changed_only_by_its_own_user_or_an_administrator() {
     // No ledger is orphaned, and every other ledger command is refused.
     let ledgers = async {
         loop {
-            let request = world.next_request().await;
+            let (command, answer) = world.ledger_holders.next_request().await;
             let (ledgers, silent) = (Vec::new(), Vec::new());
-            let is_list = matches!(request.command, Command::Ledgers(LedgerCommand::List));
-            let found = is_list.then_some(Outcome::Ledger(LedgerAnswer::Found { ledgers, silent }));
-            let _ = request.answer.try_send(found.ok_or(CommandError::Stopping));
+            let is_list = command == LedgerCommand::List;
+            let found = is_list.then_some(LedgerAnswer::Found { ledgers, silent });
+            let _ = answer.try_send(found.ok_or(CommandError::Stopping));
         }
     };
     let client = async {

@@ -2,7 +2,7 @@
 
 use muster_swim::{AskError, RecoverError, View};
 
-use crate::agent::{Command, CommandError, Outcome};
+use crate::agent::{CommandError, ViewRequest};
 use crate::api::testing::World;
 use crate::api::testing::client::{ask, get};
 use crate::shapes::{Members, Removed, Status};
@@ -50,9 +50,12 @@ fn a_consistent_list_comes_after_the_coordinator_was_asked() {
     let world = World::new(100);
     let path = "/v1/members?consistent=true&name=n0";
     world.run(async |_| {
-        let answer = Ok(Outcome::View(View(0)));
-        let (reply, command) = world.answered(get(&world.path, path), answer).await;
-        assert_eq!(command, Command::ConfirmView);
+        let answer = Ok(View(0));
+        let (reply, command) = world
+            .coordinator
+            .answered(get(&world.path, path), answer)
+            .await;
+        assert_eq!(command, ViewRequest::Confirm);
         assert_eq!(reply.json::<Members>().members.len(), 1);
         for (error, status, kind) in [
             (AskError::NoCoordinator, 503, "no-coordinator"),
@@ -60,17 +63,26 @@ fn a_consistent_list_comes_after_the_coordinator_was_asked() {
             (AskError::Stopped, 503, "stopping"),
         ] {
             let answer = Err(error.into());
-            let (reply, _) = world.answered(get(&world.path, path), answer).await;
+            let (reply, _) = world
+                .coordinator
+                .answered(get(&world.path, path), answer)
+                .await;
             assert_eq!((reply.status, reply.problem().0.as_str()), (status, kind));
         }
         let answer = Err(CommandError::Busy);
-        let (reply, _) = world.answered(get(&world.path, path), answer).await;
+        let (reply, _) = world
+            .coordinator
+            .answered(get(&world.path, path), answer)
+            .await;
         assert_eq!(
             (reply.status, reply.problem().0.as_str()),
             (503, "too-many-waiting")
         );
         let answer = Err(AskError::Unanswered.into());
-        let (reply, _) = world.answered(get(&world.path, path), answer).await;
+        let (reply, _) = world
+            .coordinator
+            .answered(get(&world.path, path), answer)
+            .await;
         let detail = reply.problem().1;
         assert!(
             detail.contains("did not confirm the latest view"),
@@ -94,10 +106,10 @@ fn a_removal_is_answered_with_its_view() {
         for (query, force) in [("", false), ("?force=true", true), ("?force=false", false)] {
             let path = format!("/v1/members/n%2F3{query}");
             let request = ask(&world.path, "DELETE", &path, "", b"");
-            let answer = Ok(Outcome::View(View(17)));
-            let (reply, command) = world.answered(request, answer).await;
+            let answer = Ok(View(17));
+            let (reply, command) = world.coordinator.answered(request, answer).await;
             let name = "n/3".to_owned();
-            assert_eq!(command, Command::Remove { name, force });
+            assert_eq!(command, ViewRequest::Remove { name, force });
             let removed: Removed = reply.json();
             assert_eq!((removed.name.as_str(), removed.view), ("n/3", 17));
         }
@@ -111,12 +123,13 @@ fn a_removal_is_answered_with_its_view() {
         ] {
             let request = ask(&world.path, "DELETE", "/v1/members/n3", "", b"");
             let text = error.to_string();
-            let (reply, _) = world.answered(request, Err(error.into())).await;
+            let (reply, _) = world.coordinator.answered(request, Err(error.into())).await;
             assert_eq!(reply.status, status);
             assert_eq!(reply.problem(), (kind.to_owned(), text));
         }
         let request = ask(&world.path, "DELETE", "/v1/members/n3", "", b"");
         let (reply, _) = world
+            .coordinator
             .answered(request, Err(AskError::NoCoordinator.into()))
             .await;
         let (kind, detail) = reply.problem();
@@ -136,12 +149,9 @@ fn recovery_uses_the_listed_survivors_or_reports_why_it_failed() {
     };
     world.run(async |_| {
         let both = r#"{"survivors":["n0","n1"]}"#;
-        let (reply, command) = world.answered(recover(both), Ok(Outcome::Done)).await;
+        let (reply, survivors) = world.survivors.answered(recover(both), Ok(())).await;
         assert_eq!(reply.status, 202);
         assert_eq!(reply.json::<Status>().quorum, "forming");
-        let Command::Recover { survivors } = command else {
-            panic!("{command:?}");
-        };
         let names: Vec<&str> = survivors.iter().map(|name| name.as_str()).collect();
         assert_eq!(names, ["n0", "n1"]);
         let behind = RecoverError::Behind {
@@ -165,7 +175,10 @@ fn recovery_uses_the_listed_survivors_or_reports_why_it_failed() {
             (RecoverError::Stopped, 503, "stopping"),
         ] {
             let text = error.to_string();
-            let (reply, _) = world.answered(recover(both), Err(error.into())).await;
+            let (reply, _) = world
+                .survivors
+                .answered(recover(both), Err(error.into()))
+                .await;
             assert_eq!(reply.status, status);
             assert_eq!(reply.problem(), (kind.to_owned(), text));
         }

@@ -296,7 +296,7 @@ fn health_checks_are_served_over_the_connection_limit() {
         let mut slow = Connection::open(&world.path).await;
         slow.ask("GET", "/v1/members?consistent=true&timeout=5m", "", b"")
             .await;
-        let _unanswered = world.next_request().await;
+        let _unanswered = world.coordinator.next_request().await;
         let other = get(&world.path, "/v1/members").await;
         assert_eq!(other.problem().0, "too-many-connections");
         for (path, expected) in vital.into_iter().zip(&alone) {

@@ -5,7 +5,7 @@ use muster_swim::{
 };
 use serde_json::Value;
 
-use crate::agent::{Command, CommandError, LedgerCommand, Outcome};
+use crate::agent::{CommandError, LedgerCommand};
 use crate::api::testing::World;
 use crate::api::testing::client::{Connection, ask};
 
@@ -24,14 +24,14 @@ fn parameters_and_bodies_reach_the_member_unchanged() {
             name: name("ü/b"),
         };
         let body = b"\0jobs\xff".to_vec();
-        let written = Outcome::Ledger(LedgerAnswer::Written {
+        let written = LedgerAnswer::Written {
             id: id.clone(),
             version: 9,
             copies: 3,
-        });
+        };
         let target = "/v1/ledgers/%C3%BC%2Fb?copies=3&instance=7&attachment=2";
         let put = ask(&world.path, "PUT", target, "", &body);
-        let (reply, command) = world.answered(put, Ok(written)).await;
+        let (reply, command) = world.ledger_holders.answered(put, Ok(written)).await;
         let wanted = NewLedger {
             name: id.name.clone(),
             body: body.clone(),
@@ -39,24 +39,24 @@ fn parameters_and_bodies_reach_the_member_unchanged() {
             instance: Some(Instance(7)),
             attachment: Some(Attachment(2)),
         };
-        assert_eq!(command, Command::Ledgers(LedgerCommand::Write(wanted)));
+        assert_eq!(command, LedgerCommand::Write(wanted));
         assert_eq!(reply.json::<Value>()["copies"], 3);
 
-        let read = Outcome::Ledger(LedgerAnswer::Read {
+        let read = LedgerAnswer::Read {
             id,
             version: 9,
             body: body.clone(),
-        });
+        };
         let target = "/v1/members/n%203/ledgers/%C3%BC%2Fb?instance=7";
         let get = ask(&world.path, "GET", target, "", b"");
-        let (reply, command) = world.answered(get, Ok(read)).await;
+        let (reply, command) = world.ledger_holders.answered(get, Ok(read)).await;
         let pick = LedgerPick {
             member: name("n 3"),
             name: name("ü/b"),
             instance: Some(Instance(7)),
             attachment: None,
         };
-        assert_eq!(command, Command::Ledgers(LedgerCommand::Read(pick)));
+        assert_eq!(command, LedgerCommand::Read(pick));
         assert_eq!(reply.body, body);
         assert_eq!(reply.header("muster-version"), "9");
     });
@@ -94,7 +94,7 @@ fn each_ledger_error_has_its_own_problem_type() {
         ] {
             let get = ask(&world.path, method, target, "", b"");
             let answer = Err(CommandError::Ledger(error));
-            let (reply, _) = world.answered(get, answer).await;
+            let (reply, _) = world.ledger_holders.answered(get, answer).await;
             assert_eq!(reply.status, status);
             assert_eq!(reply.problem().0, problem);
         }
@@ -141,7 +141,8 @@ fn only_the_current_attachment_writes_and_passes_the_check() {
         assert_eq!(statuses(&current, b"job").await, (200, 204));
         assert_eq!(statuses("web", b"job").await, (400, 400));
 
-        let (_held, resumed) = attach("member=n0&health=passing&closed=true&id=7.1").await;
+        let earlier = "member=n0&health=passing&closed=true&id=7.1";
+        let (_held, resumed) = attach(&world.secrets.sign_app("web", earlier)).await;
         assert_eq!(resumed, "7.1");
         // Only the app itself can acknowledge its loss.
         assert_eq!(statuses(&former, b"").await, (409, 409));

@@ -9,8 +9,6 @@ use muster_swim::{
 use serde_json::Value;
 
 use super::shards::Worker;
-use crate::agent::Outcome;
-use crate::agent::ReloadError;
 use crate::api::routes::ROUTES;
 use crate::api::testing::client::{Connection, Stream, ask, get, within};
 use crate::api::testing::openapi::{DESCRIPTION, check_response, check_schema, paths, seen};
@@ -320,8 +318,8 @@ fn every_operation_answers_as_described() {
         let seeds = format!(r#"{{"seeds":["{}"]}}"#, addr(1));
         ask(path, "POST", "/v1/join", JSON, seeds.as_bytes()).await;
         let removed = ask(path, "DELETE", "/v1/members/n1", "", b"");
-        let answer = Ok(Outcome::View(View(3)));
-        world.answered(removed, answer).await;
+        let answer = Ok(View(3));
+        world.coordinator.answered(removed, answer).await;
         let id = LedgerId {
             member: Name::new("n1").expect("a name"),
             instance: Instance(7),
@@ -359,17 +357,15 @@ fn every_operation_answers_as_described() {
             ),
         ] {
             let asked = ask(path, method, target, "", b"");
-            world.answered(asked, Ok(Outcome::Ledger(answer))).await;
+            world.ledger_holders.answered(asked, Ok(answer)).await;
         }
         let body = br#"{"survivors":["n0","n1"]}"#;
         let recovered = ask(path, "POST", "/v1/recover", JSON, body);
-        world.answered(recovered, Ok(Outcome::Done)).await;
-        let reloads = world.handle.accept_reloads();
-        let refused = ReloadError::Refused(vec!["muster.toml:1: no such setting".to_owned()]);
+        world.survivors.answered(recovered, Ok(())).await;
+        let refused = vec!["muster.toml:1: no such setting".to_owned()];
         for (outcome, status) in [(Ok(vec!["bind"]), 200), (Err(refused), 409)] {
-            let answer = async { reloads.recv().await.expect("a request").try_send(outcome) };
-            let (reply, _) =
-                smol::future::zip(ask(path, "POST", "/v1/reload", "", b""), answer).await;
+            world.reload.set(Some(outcome));
+            let reply = ask(path, "POST", "/v1/reload", "", b"").await;
             assert_eq!(reply.status, status);
         }
         ask(path, "POST", "/v1/leave", "", b"").await;

@@ -96,6 +96,7 @@ fn the_number_of_waiting_requests_is_limited() {
         }
         let remove = ask(&world.path, "DELETE", "/v1/members/n1", "", b"");
         let (reply, _) = world
+            .coordinator
             .answered(remove, Err(AskError::Unanswered.into()))
             .await;
         assert_eq!(reply.status, 504, "an operator's command is still admitted");

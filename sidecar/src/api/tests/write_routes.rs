@@ -7,7 +7,6 @@ use hyper::body::Bytes;
 use crate::access::Peer;
 use crate::api::listener::{Caller, ListenerName};
 use crate::api::routes::Handler;
-use crate::api::state::Shared;
 use crate::api::testing::client::{Connection, Reply, Stream, ask, get, within};
 use crate::api::testing::openapi::check_response;
 use crate::api::testing::{World, addr};
@@ -170,9 +169,9 @@ fn a_change_is_seen_by_readers_and_streams_alike() {
 
 /// Handles a request from `peer`, without a socket.
 async fn ask_as(world: &World, peer: &Peer, method: &str, path: &str) -> Reply {
-    world.handle.rules().replace(world.access.clone().into());
+    world.features.rules.replace(world.access.clone().into());
     let handler = Handler {
-        shared: Shared::new(world.handle.clone()).into(),
+        shared: world.shared().into(),
         listener: ListenerName::Socket,
         keep_alive: world.bounds.keep_alive,
         body_timeout: world.bounds.body_timeout,

@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use muster_swim::{ConsumerId, Name, Offer, OfferId, Time};
 
-use super::Calls;
-use crate::agent::command::{Attending, CommandError};
+use super::{Attending, Calls};
+use crate::agent::command_error::CommandError;
 use crate::agent::handle::Handle;
 use crate::clock::since_boot;
 
@@ -58,7 +58,7 @@ impl Delivery {
     /// Undoes the beginning of `offer`, unless it was answered or begun by request meanwhile.
     pub(crate) fn undo_later(self: &Rc<Delivery>, offer: OfferId, handle: &Handle) {
         let delivery = Rc::clone(self);
-        drop(handle.on_drop(move |handle, now| delivery.undo(offer, handle, now)));
+        handle.defer(move |handle, now| delivery.undo(offer, handle, now));
     }
 
     pub(super) fn undo(&self, offer: OfferId, handle: &Handle, now: Time) {
@@ -96,10 +96,10 @@ impl Delivery {
 }
 
 /// Asks the node to begin an offer. It is sent to the consumer when the node has agreed.
-pub(super) fn begin(consumer: ConsumerId, offer: Offer, handle: &Handle) {
-    let mut calls = handle.feature::<Calls>();
+pub(super) fn begin(consumer: ConsumerId, offer: Offer, calls: &Calls) {
+    let (handle, mut clients) = (&calls.handle, calls.state());
     // If the consumer has gone, the offer may belong to another one by now.
-    let Some(consumer) = calls.consumers.get_mut(&consumer) else {
+    let Some(consumer) = clients.consumers.get_mut(&consumer) else {
         return;
     };
     let Some(delivery) = &consumer.delivery else {
@@ -115,26 +115,27 @@ pub(super) fn begin(consumer: ConsumerId, offer: Offer, handle: &Handle) {
     }
 }
 
-impl Handle {
+impl Calls {
     /// Registers a consumer of one call at a time, whose calls may begin on delivery.
     pub(crate) async fn attend_beginning(
         &self,
         topic: Name,
         lag: Duration,
     ) -> Result<(Attending, Rc<Delivery>), CommandError> {
-        self.run_in_loop(move |handle, now| {
-            handle.check_running()?;
-            let delivery = Rc::new(Delivery {
-                lag,
-                has_answered: Cell::new(false),
-                begun: Cell::new(None),
-                may_be_read: Cell::new(false),
-            });
-            let id = handle.change(|node| node.attend(&topic, 1, now));
-            let mut calls = handle.feature::<Calls>();
-            let attending = calls.register_consumer(id, Some(Rc::clone(&delivery)), handle);
-            Ok((attending, delivery))
-        })
-        .await
+        let calls = self.clone();
+        self.handle
+            .run_in_loop(move |handle, now| {
+                handle.check_running()?;
+                let delivery = Rc::new(Delivery {
+                    lag,
+                    has_answered: Cell::new(false),
+                    begun: Cell::new(None),
+                    may_be_read: Cell::new(false),
+                });
+                let id = handle.change(|node| node.attend(&topic, 1, now));
+                let attending = calls.register_consumer(id, Some(Rc::clone(&delivery)), None);
+                Ok((attending, delivery))
+            })
+            .await
     }
 }

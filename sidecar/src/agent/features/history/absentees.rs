@@ -3,7 +3,7 @@
 
 use muster_swim::{Instance, Name, Node, ViewPosition};
 
-use crate::agent::handle::{Feature, Handle};
+use super::HistoryKeeper;
 use crate::agent::recorder::own_record;
 use crate::history::{Cause, Kind};
 use crate::shapes;
@@ -17,23 +17,23 @@ pub(super) struct Absentees {
     awaited: Vec<(Name, Instance)>,
 }
 
-impl Feature for Absentees {
-    fn deliver(&mut self, handle: &Handle) {
+impl Absentees {
+    pub(super) fn deliver(&mut self, keeper: &HistoryKeeper) {
         let is_done = self.mark.is_some() && self.awaited.is_empty();
-        if is_done || handle.recorder().admitted().is_none() {
+        if is_done || keeper.recorder().admitted().is_none() {
             return;
         }
-        let mark = handle.read(Node::mark);
+        let mark = keeper.handle.read(Node::mark);
         if mark == self.mark {
             return;
         }
         if std::mem::replace(&mut self.mark, mark).is_none() {
-            self.awaited = handle.read(members_of_voters_view);
+            self.awaited = keeper.handle.read(members_of_voters_view);
         }
         self.awaited.retain(|(name, instance)| {
-            let known = handle.read(|node| node.member(name.as_str()));
+            let known = keeper.handle.read(|node| node.member(name.as_str()));
             known.is_none_or(|known| known.instance < *instance)
-                && !record_death(handle, name, *instance)
+                && !record_death(keeper, name, *instance)
         });
     }
 }
@@ -45,8 +45,9 @@ fn members_of_voters_view(node: &Node) -> Vec<(Name, Instance)> {
 }
 
 /// Returns whether the voters have declared the instance dead.
-fn record_death(handle: &Handle, name: &Name, instance: Instance) -> bool {
-    let mut files = handle
+fn record_death(keeper: &HistoryKeeper, name: &Name, instance: Instance) -> bool {
+    let mut files = keeper
+        .handle
         .read(|node| node.case_files(name.as_str()))
         .into_iter();
     let Some(file) = files.find(|file| file.removed && file.instance == instance) else {
@@ -56,7 +57,7 @@ fn record_death(handle: &Handle, name: &Name, instance: Instance) -> bool {
     // All voters choose the same ID.
     (record.id, record.instance) = (Some(instance.0), Some(instance.0));
     record.cause = Some(Cause::Convicted);
-    record.evidence = Some(Box::new(shapes::case(&file, handle.clock())));
-    handle.recorder().add(&record);
+    record.evidence = Some(Box::new(shapes::case(&file, keeper.handle.clock())));
+    keeper.recorder().add(&record);
     true
 }

@@ -8,9 +8,9 @@ use std::time::{Duration, Instant, SystemTime};
 use muster_client::shapes::OpenProblem;
 use muster_swim::{AppHealth, AppState, CatalogState, Endpoint, Name, Node, State, Time};
 
+use super::HistoryKeeper;
 use super::exchange::{Answer, Need, ROOM};
 use super::risks::Risks;
-use crate::agent::handle::{Feature, Handle};
 use crate::agent::recorder::{own_record, own_report};
 use crate::catalog::Outage;
 use crate::history::{
@@ -53,7 +53,7 @@ pub(crate) enum DismissError {
 }
 
 #[derive(Default)]
-struct Conditions {
+pub(super) struct Conditions {
     reviewed: Option<Instant>,
     leads_since: Option<Instant>,
     /// What holds now, with the time at which it began.
@@ -63,10 +63,6 @@ struct Conditions {
     risks: Risks,
     /// The list whose first page was sent last, until the next review.
     pages: Option<Pages>,
-}
-
-impl Feature for Conditions {
-    fn deliver(&mut self, _: &Handle) {}
 }
 
 fn key(record: &Record) -> Key {
@@ -81,17 +77,17 @@ fn millis(time: Duration) -> Millis {
     Millis::try_from(time.as_millis()).unwrap_or(Millis::MAX)
 }
 
-impl Handle {
+impl HistoryKeeper {
     /// On the coordinator, records the conditions that have begun or ended.
     pub(in crate::agent) fn review_conditions(&self) {
-        let mut state = self.feature::<Conditions>();
+        let mut state = self.conditions.borrow_mut();
         if state.reviewed.is_some_and(|at| at.elapsed() < REVIEW) {
             return;
         }
-        let (now, instant) = (self.clock().now(), Instant::now());
+        let (now, instant) = (self.handle.clock().now(), Instant::now());
         (state.reviewed, state.pages) = (Some(instant), None);
         let served = std::mem::take(&mut self.recorder().served);
-        if self.read(|node| !node.decides(now)) {
+        if self.handle.read(|node| !node.decides(now)) {
             *state = Conditions {
                 reviewed: Some(instant),
                 ..Conditions::default()
@@ -104,7 +100,7 @@ impl Handle {
         }
         let is_settled = state.leads_since.get_or_insert(instant).elapsed() >= SETTLING;
         let earlier = std::mem::take(&mut state.holding);
-        for mut record in self.read(|node| self.holding(node, now)) {
+        for mut record in self.handle.read(|node| self.holding(node, now)) {
             let known = earlier.get(&key(&record));
             if let Some((_, same)) =
                 known.filter(|(_, of)| (&of.member, &of.cause) == (&record.member, &record.cause))
@@ -116,7 +112,8 @@ impl Handle {
                 (known.map_or(instant, |(since, _)| *since), record),
             );
         }
-        self.read(|node| state.risks.review(node, &self.catalog().snapshot(), now));
+        self.handle
+            .read(|node| state.risks.review(node, &self.catalog.snapshot(), now));
         let holding = state.holding.clone();
         drop(state);
         let open: Vec<Record> = self
@@ -142,13 +139,13 @@ impl Handle {
 
     /// Opens those of the conditions that are new, and have lasted long enough.
     fn open_conditions(&self, holding: BTreeMap<Key, (Instant, Record)>) {
-        let (mut state, mut recorder) = (self.feature::<Conditions>(), self.recorder());
+        let (mut state, mut recorder) = (self.conditions.borrow_mut(), self.recorder());
         let open: BTreeSet<Key> = recorder.store.troubles.conditions().map(key).collect();
         let mut room = MOST.saturating_sub(open.len());
         let mut earlier = std::mem::take(&mut state.unrecorded);
         // While the catalog settles, an endpoint may still register. If none does, the service has
         // been down all the time.
-        let is_complete = self.catalog().snapshot().state == CatalogState::Complete;
+        let is_complete = self.catalog.snapshot().state == CatalogState::Complete;
         let new = (holding.into_iter())
             .filter(|(key, (_, of))| !open.contains(key) && (is_complete || of.service.is_none()));
         for (key, (since, mut record)) in new {
@@ -177,12 +174,15 @@ impl Handle {
     /// Records that a dismissed service or group is in use again, so that its next outage counts.
     fn end_dismissals(&self) {
         let dormant: Vec<Dormant> = self.recorder().store.troubles.dormant().cloned().collect();
-        let groups = LazyCell::new(|| self.read(Node::shard_stats).groups);
+        let groups = LazyCell::new(|| self.handle.read(Node::shard_stats).groups);
         for subject in dormant {
-            let mut record = own_report(Kind::Resolved, &self.read(|node| node.identity().name));
+            let mut record = own_report(
+                Kind::Resolved,
+                &self.handle.read(|node| node.identity().name),
+            );
             let is_in_use = match subject {
                 Dormant::Service(name) => {
-                    (self.catalog().snapshot()).serves(record.service.insert(name))
+                    (self.catalog.snapshot()).serves(record.service.insert(name))
                 }
                 Dormant::Group(name) => {
                     let name = record.group.insert(name);
@@ -199,7 +199,7 @@ impl Handle {
     fn end_deaths(&self) {
         let mut recorder = self.recorder();
         let is_removed = |(name, instance): &(&str, u64)| {
-            self.read(|node| {
+            self.handle.read(|node| {
                 let member = node.member(name).filter(|of| of.instance.0 == *instance);
                 member.is_some_and(|of| shapes::is_removed(&of, node))
             })
@@ -207,7 +207,7 @@ impl Handle {
         let removal = |(name, instance)| {
             let mut record = own_record(Kind::Resolved, name);
             (record.id, record.instance) = (Some(instance), Some(instance));
-            let is_ephemeral = self.read(|node| node.is_ephemeral(name));
+            let is_ephemeral = self.handle.read(|node| node.is_ephemeral(name));
             record.cause = Some(if is_ephemeral {
                 Cause::Retired
             } else {
@@ -224,7 +224,7 @@ impl Handle {
     fn service_down(&self, name: &str) -> Record {
         let mut record = own_report(
             Kind::Condition(Condition::ServiceDown),
-            &self.read(|node| node.identity().name),
+            &self.handle.read(|node| node.identity().name),
         );
         record.service = Some(name.to_owned());
         record
@@ -275,7 +275,7 @@ impl Handle {
 
     /// Empty until this agent has a copy of the catalog.
     pub(super) fn services_down(&self, node: &Node, now: Time) -> Vec<Record> {
-        let (snapshot, recorder) = (self.catalog().snapshot(), self.recorder());
+        let (snapshot, recorder) = (self.catalog.snapshot(), self.recorder());
         if snapshot.state == CatalogState::Synchronizing {
             return Vec::new();
         }
@@ -311,19 +311,22 @@ impl Handle {
         let name = subject_of_condition(record);
         if record.service.is_some() {
             let is_removed = |node: &Node| is_removed_by_operator(&record.member, node);
-            return match self.catalog().snapshot().serves(name) {
+            return match self.catalog.snapshot().serves(name) {
                 true => Some(Cause::Recovered),
-                false => self.read(is_removed).then_some(Cause::Removed),
+                false => self.handle.read(is_removed).then_some(Cause::Removed),
             };
         }
         if record.lock.is_some() {
-            let is_in_use = |name| self.read(|node| node.is_lock_in_use(&name, self.clock().now()));
+            let is_in_use = |name| {
+                self.handle
+                    .read(|node| node.is_lock_in_use(&name, self.handle.clock().now()))
+            };
             return match Name::new(name).is_ok_and(is_in_use) {
                 true => Some(Cause::Recovered),
                 false => is_settled.then_some(Cause::Withdrawn),
             };
         }
-        let stats = self.read(Node::shard_stats);
+        let stats = self.handle.read(Node::shard_stats);
         let is_old = parse_time(&record.time).is_some_and(|at| wall().abs_diff(at) > GROUP_KEPT);
         match stats
             .groups
@@ -341,7 +344,10 @@ impl Handle {
     }
 
     fn resolve(&self, condition: &Record, cause: Cause) {
-        let mut record = own_record(Kind::Resolved, &self.read(|node| node.identity().name));
+        let mut record = own_record(
+            Kind::Resolved,
+            &self.handle.read(|node| node.identity().name),
+        );
         (record.id, record.cause) = (condition.id, Some(cause));
         (record.service, record.lock) = (condition.service.clone(), condition.lock.clone());
         record.group.clone_from(&condition.group);
@@ -350,7 +356,9 @@ impl Handle {
 
     /// Answers a request that is not for records.
     pub(super) fn answer(&self, need: &Need) -> Answer {
-        let is_leading = self.read(|node| node.decides(self.clock().now()));
+        let is_leading = self
+            .handle
+            .read(|node| node.decides(self.handle.clock().now()));
         match need {
             Need::Records | Need::Receipt | Need::Conditions => Answer::Done,
             Need::Page(_) | Need::Dismissal(_) if !is_leading => Answer::NotLeading,
@@ -361,19 +369,21 @@ impl Handle {
 
     fn page(&self, from: Option<&Rank>, room: usize) -> ProblemPage {
         let known = self
-            .feature::<Conditions>()
+            .conditions
+            .borrow_mut()
             .pages
             .take()
             .filter(|_| from.is_some());
         let pages = known.unwrap_or_else(|| Pages::new(self.own_conditions()));
-        self.feature::<Conditions>()
+        self.conditions
+            .borrow_mut()
             .pages
             .insert(pages)
             .page(from, room)
     }
 
     pub(super) fn own_conditions(&self) -> Vec<OpenProblem> {
-        let (state, recorder) = (self.feature::<Conditions>(), self.recorder());
+        let (state, recorder) = (self.conditions.borrow_mut(), self.recorder());
         let troubles = &recorder.store.troubles;
         let open = state.unrecorded.values().chain(troubles.conditions());
         let open: BTreeMap<Key, &Record> = open.map(|of| (key(of), of)).collect();
@@ -392,7 +402,7 @@ impl Handle {
                 .lock
                 .as_deref()
                 .and_then(|name| Name::new(name).ok());
-            let token = lock.and_then(|lock| self.read(|node| node.lock_token(&lock)));
+            let token = lock.and_then(|lock| self.handle.read(|node| node.lock_token(&lock)));
             token.map(|token| token.0) == blocked.token
         };
         let jobs = troubles
@@ -422,7 +432,8 @@ impl Handle {
             .cloned()
             .collect();
         found.extend(
-            self.feature::<Conditions>()
+            self.conditions
+                .borrow_mut()
                 .unrecorded
                 .remove(&(what.clone(), name.to_owned())),
         );
@@ -430,7 +441,7 @@ impl Handle {
         if found.is_empty()
             && what == Kind::Condition(Condition::ServiceDown)
             && self
-                .catalog()
+                .catalog
                 .snapshot()
                 .named(name)
                 .any(|of| of.name == name)
@@ -459,10 +470,10 @@ impl Handle {
     pub(crate) fn failing_apps(&self) -> BTreeMap<String, Vec<String>> {
         let (recorder, now, mut found) = (
             self.recorder(),
-            self.clock().now(),
+            self.handle.clock().now(),
             BTreeMap::<_, Vec<_>>::new(),
         );
-        self.read(|node| {
+        self.handle.read(|node| {
             for member in node
                 .members_with_failing_apps()
                 .filter(|member| member.state == State::Alive)

@@ -10,8 +10,9 @@ use muster_swim::{Name, Node, OfferId, RecordsMessage, State, ViewPosition, limi
 use serde::{Deserialize, Serialize};
 use smol::channel::{Sender, bounded};
 
-use crate::agent::command::CommandError;
-use crate::agent::handle::{Feature, Handle};
+use super::HistoryKeeper;
+use crate::agent::command_error::CommandError;
+use crate::agent::handle::Handle;
 use crate::history::{self, Coverage, Millis, Page};
 use crate::problems::{ProblemPage, Rank};
 
@@ -125,60 +126,65 @@ pub(super) struct Voter {
     pub(super) coverage: Option<Coverage>,
 }
 
-impl Feature for Exchange {
-    fn deliver(&mut self, handle: &Handle) {
-        while let Some(message) = handle.change(Node::poll_records) {
+impl Exchange {
+    pub(super) fn deliver(&mut self, keeper: &HistoryKeeper) {
+        while let Some(message) = keeper.handle.change(Node::poll_records) {
             match message {
-                // It needs other features, which are borrowed now.
-                RecordsMessage::Request(from, body) => drop(handle.on_drop(move |handle, now| {
-                    let response = respond(handle, &body).unwrap_or_default();
-                    send_response(handle, from, response, now);
-                })),
-                RecordsMessage::Response(from, body) => self.on_response(handle, from, body),
+                RecordsMessage::Request(from, body) => {
+                    // The node may change only in a job, after which the loop drains it.
+                    let responder = keeper.clone();
+                    keeper.handle.defer(move |_, now| {
+                        let response = respond(&responder, &body).unwrap_or_default();
+                        send_response(&responder, from, response, now);
+                    });
+                }
+                RecordsMessage::Response(from, body) => self.on_response(keeper, from, body),
             }
         }
-        handle.recorder().repair_file();
-        let mark = handle.read(Node::mark);
+        keeper.recorder().repair_file();
+        let mark = keeper.handle.read(Node::mark);
         if mark != self.mark {
             self.mark = mark;
-            let is_voter = handle.read(|node| node.me().voter);
+            let is_voter = keeper.handle.read(|node| node.me().voter);
             if std::mem::replace(&mut self.is_voter, is_voter) != is_voter {
-                self.keep_history(is_voter, handle);
+                self.keep_history(is_voter, keeper);
             } else if let Some(name) = self.predecessor.clone() {
-                self.ask(name, Need::Records, None, handle);
+                self.ask(name, Need::Records, None, keeper);
             }
-            self.last_voters = voters(handle);
+            self.last_voters = voters(keeper);
             let current = &self.last_voters;
             self.voters
                 .retain(|name, voter| !voter.queue.is_empty() || current.contains(name));
         }
-        self.report(handle);
+        self.report(keeper);
     }
-}
 
-impl Exchange {
     /// The voters record the moves of locks and shards for everybody. A new one fetches the past
     /// immediately, because the others may be replaced next. It also asks the voters that it
     /// replaces, since a sole voter has the only copy.
-    fn keep_history(&mut self, is_voter: bool, handle: &Handle) {
+    fn keep_history(&mut self, is_voter: bool, keeper: &HistoryKeeper) {
         // The node must be drained after each call, so each has its own job.
-        for record in [Handle::record_locks, Handle::record_shards] {
-            drop(handle.on_drop(move |handle, now| record(handle, is_voter, now)));
-        }
+        let (locks, shards) = (keeper.locks.clone(), keeper.shards.clone());
+        keeper
+            .handle
+            .defer(move |_, now| locks.record_changes(is_voter, now));
+        keeper
+            .handle
+            .defer(move |_, now| shards.record_changes(is_voter, now));
         self.predecessor = match &self.last_voters[..] {
             [sole] if is_voter => Some(sole.clone()),
             _ => None,
         };
         if is_voter {
-            for name in [voters(handle), std::mem::take(&mut self.last_voters)].concat() {
-                self.ask(name, Need::Records, None, handle);
+            for name in [voters(keeper), std::mem::take(&mut self.last_voters)].concat() {
+                self.ask(name, Need::Records, None, keeper);
             }
         }
     }
 
     /// Sends the voters the reports that they lack.
-    fn report(&mut self, handle: &Handle) {
-        let last = handle.recorder().store.last_report();
+    fn report(&mut self, keeper: &HistoryKeeper) {
+        let last = keeper.recorder().store.last_report();
         let lacks = |name: &&Name| {
             self.voters
                 .get(*name)
@@ -193,18 +199,24 @@ impl Exchange {
                 .cloned()
                 .collect::<Vec<_>>()
             {
-                self.ask(name, Need::Receipt, None, handle);
+                self.ask(name, Need::Receipt, None, keeper);
             }
         }
     }
 
     /// Sends a request to another member, if it is alive.
-    fn ask(&mut self, name: Name, need: Need, waiter: Option<Sender<Answer>>, handle: &Handle) {
-        let member = handle.read(|node| node.member(name.as_str()));
+    fn ask(
+        &mut self,
+        name: Name,
+        need: Need,
+        waiter: Option<Sender<Answer>>,
+        keeper: &HistoryKeeper,
+    ) {
+        let member = keeper.handle.read(|node| node.member(name.as_str()));
         if member.as_ref().is_some_and(|member| member.is_self) {
             return;
         }
-        let changes = handle.recorder().clock_changes;
+        let changes = keeper.recorder().clock_changes;
         if std::mem::replace(&mut self.clock_changes, changes) != changes {
             // The voters have selected the records by a coverage that was wrong.
             self.voters
@@ -226,11 +238,11 @@ impl Exchange {
             None => voter.queue.push((need, Vec::from_iter(waiter))),
         }
         if voter.queue.len() == 1 {
-            voter.send_next(name, handle);
+            voter.send_next(name, keeper);
         }
     }
 
-    fn on_response(&mut self, handle: &Handle, from: Name, body: Option<Vec<u8>>) {
+    fn on_response(&mut self, keeper: &HistoryKeeper, from: Name, body: Option<Vec<u8>>) {
         let text = body.and_then(|body| String::from_utf8(body).ok());
         let mut lines = text.as_deref().unwrap_or_default().lines();
         let header = lines
@@ -256,7 +268,7 @@ impl Exchange {
                 recent: header.clock.recent,
                 ..Page::default()
             };
-            handle.recorder().import(&page, header.clock.now);
+            keeper.recorder().import(&page, header.clock.now);
             voter.fetched = header.until;
             self.predecessor
                 .take_if(|name| *name == from && !header.has_more);
@@ -270,29 +282,33 @@ impl Exchange {
                 let _ = waiter.try_send(answer.clone());
             }
         }
-        voter.send_next(from, handle);
+        voter.send_next(from, keeper);
     }
 }
 
 impl Voter {
-    fn send_next(&mut self, to: Name, handle: &Handle) {
+    fn send_next(&mut self, to: Name, keeper: &HistoryKeeper) {
         let Some((need, _)) = self.queue.first() else {
             return;
         };
-        let recorder = handle.recorder();
+        let recorder = keeper.recorder();
         let reports = recorder.store.reports(self.reported, REPORT_ROOM);
         self.reporting = reports.until;
         let instead = (*need != Need::Records).then(|| need.clone());
         let body = to_json(&Request {
-            name: handle.read(|node| node.identity().name.to_string()),
+            name: keeper.handle.read(|node| node.identity().name.to_string()),
             after: self.fetched,
-            coverage: handle.read(|node| recorder.witnessed(node.effective_settings())),
+            coverage: keeper
+                .handle
+                .read(|node| recorder.witnessed(node.effective_settings())),
             instead,
             preferred: None,
             clock: SenderClock::of(&reports),
             reports: reports.lines.into_iter().map(str::to_owned).collect(),
         });
-        handle.change_soon(move |node, now| node.request_records(&to, body.into_bytes(), now));
+        keeper
+            .handle
+            .change_soon(move |node, now| node.request_records(&to, body.into_bytes(), now));
     }
 }
 
@@ -305,8 +321,10 @@ impl SenderClock {
     }
 }
 
-fn voters(handle: &Handle) -> Vec<Name> {
-    handle.read(|node| node.agreement(handle.clock().now()).voters)
+fn voters(keeper: &HistoryKeeper) -> Vec<Name> {
+    keeper
+        .handle
+        .read(|node| node.agreement(keeper.handle.clock().now()).voters)
 }
 
 /// Waits for a round in which `progress` does not change, or for [`FETCH_ROUNDS`].
@@ -326,11 +344,13 @@ fn to_json(message: &impl Serialize) -> String {
     serde_json::to_string(message).expect("the messages have only text as keys")
 }
 
-fn send_response(handle: &Handle, to: OfferId, body: String, now: muster_swim::Time) {
-    handle.change(|node| node.send_records(to, body.into_bytes(), now));
+fn send_response(keeper: &HistoryKeeper, to: OfferId, body: String, now: muster_swim::Time) {
+    keeper
+        .handle
+        .change(|node| node.send_records(to, body.into_bytes(), now));
 }
 
-fn respond(handle: &Handle, request: &[u8]) -> Option<String> {
+fn respond(keeper: &HistoryKeeper, request: &[u8]) -> Option<String> {
     let request: Request = serde_json::from_slice(request).ok()?;
     let lines = request
         .reports
@@ -343,10 +363,13 @@ fn respond(handle: &Handle, request: &[u8]) -> Option<String> {
         recent: request.clock.recent,
         ..Page::default()
     };
-    handle.recorder().import(&reports, request.clock.now);
+    keeper.recorder().import(&reports, request.clock.now);
     let need = request.preferred.or(request.instead);
-    let instead = need.map(|need| handle.answer(&need));
-    let (recorder, run) = (handle.recorder(), handle.log().borrow().cursor().origin);
+    let instead = need.map(|need| keeper.answer(&need));
+    let (recorder, run) = (
+        keeper.recorder(),
+        keeper.handle.log().borrow().cursor().origin,
+    );
     let after = if request.after.0 == run {
         request.after.1
     } else {
@@ -368,16 +391,17 @@ fn respond(handle: &Handle, request: &[u8]) -> Option<String> {
     Some([vec![&*header], page.lines].concat().join("\n"))
 }
 
-impl Handle {
+impl HistoryKeeper {
     /// Waits a moment for the records of the voters, or for the coordinator's answer.
     pub(super) async fn exchange(&self, need: Need) -> Option<Answer> {
         let (waiter, answers) = bounded(1);
         let wants_records = need == Need::Records;
+        let keeper = self.clone();
         let start = move |handle: &Handle, now| {
             handle.check_running()?;
             let agreement = handle.read(|node| node.agreement(now));
             if need != Need::Records && agreement.lease_left.is_some() {
-                let _ = waiter.try_send(handle.answer(&need));
+                let _ = waiter.try_send(keeper.answer(&need));
                 return Ok(());
             }
             let names = match need == Need::Records {
@@ -385,19 +409,20 @@ impl Handle {
                 false => Vec::from_iter(agreement.coordinator),
             };
             for name in names {
-                handle
-                    .feature::<Exchange>()
-                    .ask(name, need.clone(), Some(waiter.clone()), handle);
+                keeper
+                    .exchange
+                    .borrow_mut()
+                    .ask(name, need.clone(), Some(waiter.clone()), &keeper);
             }
             Ok::<_, CommandError>(())
         };
         let answer = async {
-            self.run_in_loop(start).await.ok()?;
+            self.handle.run_in_loop(start).await.ok()?;
             answers.recv().await.ok()
         };
         let late = async {
             until_stalled(FETCH, || {
-                wants_records.then(|| self.feature::<Exchange>().pages)
+                wants_records.then(|| self.exchange.borrow().pages)
             })
             .await;
             None
@@ -407,7 +432,7 @@ impl Handle {
 
     /// Starts to fetch the records, because a client has asked about an unknown death.
     pub(super) fn look_up_deaths(&self) {
-        let last = &mut self.feature::<Exchange>().last_lookup;
+        let last = &mut self.exchange.borrow_mut().last_lookup;
         if last.is_none_or(|at| at.elapsed() >= LOOKUP) {
             *last = Some(Instant::now());
             self.fetch_records();
@@ -415,13 +440,15 @@ impl Handle {
     }
 
     pub(super) fn fetch_records(&self) {
-        drop(self.on_drop(|handle, _| {
-            for name in voters(handle) {
-                handle
-                    .feature::<Exchange>()
-                    .ask(name, Need::Records, None, handle);
+        let keeper = self.clone();
+        self.handle.defer(move |_, _| {
+            for name in voters(&keeper) {
+                keeper
+                    .exchange
+                    .borrow_mut()
+                    .ask(name, Need::Records, None, &keeper);
             }
-        }));
+        });
     }
 }
 

@@ -7,8 +7,8 @@ use muster_swim::{
     Failure, FailureKind, LockEntry, LockEntryKind, Name, Node, RunOutcome, Token, limits,
 };
 
-use crate::agent::command::CommandError;
-use crate::agent::handle::{Feature, Handle};
+use super::HistoryKeeper;
+use crate::agent::command_error::CommandError;
 use crate::agent::recorder::{own_record, own_report};
 use crate::history::{Action, Cause, Kind, Record, Run};
 use crate::shapes;
@@ -19,9 +19,9 @@ pub(super) struct LockEntries {
     running: BTreeMap<Name, Token>,
 }
 
-impl Feature for LockEntries {
-    fn deliver(&mut self, handle: &Handle) {
-        while let Some(entry) = handle.change(Node::poll_committed_entry) {
+impl LockEntries {
+    pub(super) fn deliver(&mut self, keeper: &HistoryKeeper) {
+        while let Some(entry) = keeper.handle.change(Node::poll_committed_entry) {
             let Some(kind) = kind_of(&entry.kind) else {
                 continue;
             };
@@ -31,13 +31,11 @@ impl Feature for LockEntries {
             };
             if let Some(mut record) = record {
                 (record.lock, record.user) = (Some(entry.lock.to_string()), entry.user);
-                handle.recorder().add(&record);
+                keeper.recorder().add(&record);
             }
         }
     }
-}
 
-impl LockEntries {
     fn of_run(&mut self, kind: Kind, run: LockRun, entry: &LockEntry) -> Record {
         let is_running = kind == Kind::Run(Run::Started);
         let was_running = self.running.remove(&entry.lock) == Some(entry.token);
@@ -88,7 +86,7 @@ pub(crate) enum RunOf {
     Group(Name),
 }
 
-impl Handle {
+impl HistoryKeeper {
     /// Records that a local wrapper gave up before it started its command.
     pub(crate) async fn record_missed_run(
         &self,
@@ -98,7 +96,7 @@ impl Handle {
     ) -> Result<(), CommandError> {
         let mut record = own_report(
             Kind::Run(Run::Missed),
-            &self.read(|node| node.identity().name),
+            &self.handle.read(|node| node.identity().name),
         );
         match of {
             RunOf::Lock(name) => record.lock = Some(name.to_string()),
@@ -113,10 +111,12 @@ impl Handle {
         let shortened = Failure::new(FailureKind::Error, &missed.detail).detail;
         record.note = Some(shortened).filter(|note| !note.is_empty());
         // The loop then sends it to the voters.
-        self.run_in_loop(move |handle, _| {
-            handle.recorder().add(&record);
-            Ok(())
-        })
-        .await
+        let keeper = self.clone();
+        self.handle
+            .run_in_loop(move |_, _| {
+                keeper.recorder().add(&record);
+                Ok(())
+            })
+            .await
     }
 }

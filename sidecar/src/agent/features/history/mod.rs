@@ -10,20 +10,30 @@ mod lock_entries;
 mod problem_list;
 mod risks;
 
+use std::cell::{Cell, RefCell, RefMut};
 use std::collections::BTreeSet;
 use std::path::Path;
+use std::rc::Rc;
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use muster_client::shapes::{History, HistoryGap};
-use muster_swim::{MemberInfo, Quorum, State};
+use muster_swim::{MemberInfo, Node, Quorum, State};
 
 use self::absentees::Absentees;
+use self::conditions::Conditions;
 pub(crate) use self::conditions::DismissError;
 use self::exchange::{Exchange, Need};
 use self::lock_entries::LockEntries;
 pub(crate) use self::lock_entries::RunOf;
+use self::problem_list::LocalCopy;
+use super::locks::Locks;
+use super::member_states::MemberStates;
+use super::shards::Shards;
 use crate::agent::handle::Handle;
-use crate::agent::recorder::own_report;
+use crate::agent::large_work::LargeWork;
+use crate::agent::recorder::{Recorder, own_report};
+use crate::catalog::SharedCatalog;
 use crate::history::{self, Kind, Millis, Operation, Query, format_time};
 use crate::settings::Settings;
 use crate::shapes::{self, Case, Evidence, MemberReport};
@@ -37,20 +47,108 @@ const CASES: usize = 16;
 /// Shorter gaps are not reported.
 const SHORTEST_GAP: u64 = 100;
 
-impl Handle {
+/// Records what the other features do, and answers queries of the history and of problems.
+#[derive(Clone)]
+pub(crate) struct HistoryKeeper {
+    handle: Handle,
+    recorder: Rc<RefCell<Recorder>>,
+    catalog: Arc<SharedCatalog>,
+    locks: Locks,
+    shards: Shards,
+    member_states: Rc<MemberStates>,
+    large_work: Rc<LargeWork>,
+    is_started: Rc<Cell<bool>>,
+    exchange: Rc<RefCell<Exchange>>,
+    absentees: Rc<RefCell<Absentees>>,
+    lock_entries: Rc<RefCell<LockEntries>>,
+    conditions: Rc<RefCell<Conditions>>,
+    copy: Rc<RefCell<LocalCopy>>,
+}
+
+/// The parts of the agent that the history describes.
+pub(super) struct Sources {
+    pub(super) catalog: Arc<SharedCatalog>,
+    pub(super) locks: Locks,
+    pub(super) shards: Shards,
+    pub(super) member_states: Rc<MemberStates>,
+}
+
+impl HistoryKeeper {
+    pub(super) fn new(
+        handle: Handle,
+        recorder: Rc<RefCell<Recorder>>,
+        sources: Sources,
+        large_work: Rc<LargeWork>,
+    ) -> HistoryKeeper {
+        HistoryKeeper {
+            handle,
+            recorder,
+            catalog: sources.catalog,
+            locks: sources.locks,
+            shards: sources.shards,
+            member_states: sources.member_states,
+            large_work,
+            is_started: Rc::default(),
+            exchange: Rc::default(),
+            absentees: Rc::default(),
+            lock_entries: Rc::default(),
+            conditions: Rc::default(),
+            copy: Rc::default(),
+        }
+    }
+
+    fn recorder(&self) -> RefMut<'_, Recorder> {
+        self.recorder.borrow_mut()
+    }
+
     /// Loads the history from `dir`, and starts to record.
-    pub(crate) fn start_history(&self, settings: &Settings, dir: Option<&Path>) {
+    pub(crate) fn start(&self, settings: &Settings, dir: Option<&Path>) {
         self.recorder().start(settings.history, dir, &settings.name);
-        drop(self.feature::<Exchange>());
-        drop(self.feature::<Absentees>());
-        drop(self.feature::<LockEntries>());
+        self.is_started.set(true);
+    }
+
+    pub(super) fn deliver(&self) {
+        if self.is_started.get() {
+            self.exchange.borrow_mut().deliver(self);
+            self.absentees.borrow_mut().deliver(self);
+            self.lock_entries.borrow_mut().deliver(self);
+        }
+    }
+
+    /// Records an event of the node. `shown` is its form in the API.
+    pub(in crate::agent) fn observe(&self, event: &muster_swim::Event, shown: &shapes::Event) {
+        let clock = self.handle.clock();
+        self.handle
+            .read(|node| self.recorder().observe((event, shown), node, clock));
+    }
+
+    /// Keeps the file of this host's locks and shards current. Call this after the features have
+    /// delivered.
+    pub(in crate::agent) fn review_leases(&self) {
+        if self.recorder().review_leases() {
+            let leases = self.locks.leases().into_iter().chain(self.shards.leases());
+            self.recorder().write_leases(leases);
+        }
+    }
+
+    /// Call this before the member leaves permanently. That ends all leases, so one that a slow
+    /// program lets expire is no loss.
+    pub(in crate::agent) fn record_retirement(&self) {
+        let me = self.handle.read(Node::me);
+        let mut record = own_report(Kind::MemberRetired, &me.name);
+        record.instance = Some(me.instance.0);
+        self.recorder().add(&record);
     }
 
     /// Call this after a graceful stop. The last voter has nobody to record its leave, so a member
     /// that misses the leave message would take the next instance for the result of a crash.
     pub(crate) fn record_own_leave(&self) {
-        let (me, voters) = self.read(|node| (node.me(), node.agreement(self.clock().now()).voters));
-        let has_others = self.read(|node| node.members().any(|member| !member.is_self));
+        let (me, voters) = self
+            .handle
+            .read(|node| (node.me(), node.agreement(self.handle.clock().now()).voters));
+        let has_others = self
+            .handle
+            .read(|node| node.members().any(|member| !member.is_self));
         if has_others && voters.iter().eq([&me.name]) {
             let mut record = own_report(Kind::MemberLeft, &me.name);
             (record.instance, record.zone) =
@@ -67,7 +165,7 @@ impl Handle {
         member: Option<&str>,
         user: Option<String>,
     ) {
-        let me = self.read(|node| node.identity().name);
+        let me = self.handle.read(|node| node.identity().name);
         let mut record = own_report(Kind::Operation(operation), &me);
         record.user = user;
         if let Some(member) = member {
@@ -77,8 +175,8 @@ impl Handle {
         self.exchange(Need::Receipt).await;
     }
 
-    pub(crate) async fn stop_history(&self) {
-        let me = self.read(|node| node.identity().name);
+    pub(crate) async fn stop(&self) {
+        let me = self.handle.read(|node| node.identity().name);
         self.recorder().expire_leases_at_stop();
         self.review_leases();
         let closed = self.recorder().stop(&me);
@@ -94,13 +192,15 @@ impl Handle {
     }
 
     fn has_quorum(&self) -> bool {
-        self.read(|node| node.quorum(self.clock().now())) == Quorum::Held
+        self.handle
+            .read(|node| node.quorum(self.handle.clock().now()))
+            == Quorum::Held
     }
 
-    pub(crate) async fn history(&self, query: Query) -> History {
+    pub(crate) async fn query(&self, query: Query) -> History {
         self.exchange(Need::Records).await;
         let (mut history, lines) = self.describe_history(&query);
-        let down: BTreeSet<String> = self.read(|node| {
+        let down: BTreeSet<String> = self.handle.read(|node| {
             let down = node
                 .members_not_alive()
                 .filter(|member| match member.state {
@@ -113,7 +213,7 @@ impl Handle {
         let now = history::millis_of(SystemTime::now());
         let has_quorum = self.has_quorum();
         let find = move || history::find_incidents(&lines, (&down, has_quorum), &query, now);
-        (history.incidents, history.truncated) = self.run_large(find).await;
+        (history.incidents, history.truncated) = self.large_work.run(find).await;
         history
     }
 
@@ -121,7 +221,7 @@ impl Handle {
         let (mut history, mut recorder) = (History::default(), self.recorder());
         recorder.maintain();
         let mut coverage = recorder.store.coverage();
-        for (name, voter) in &self.feature::<Exchange>().voters {
+        for (name, voter) in &self.exchange.borrow_mut().voters {
             match &voter.coverage {
                 Some(theirs) => coverage = coverage.with(theirs),
                 None => history.silent.push(name.to_string()),
@@ -157,15 +257,15 @@ impl Handle {
 
     /// The same without fetching the record of a death that this agent has not seen.
     pub(crate) fn describe_as_known(&self, info: &MemberInfo) -> MemberReport {
-        let mut member = shapes::member(info, self.clock());
+        let mut member = shapes::member(info, self.handle.clock());
         let died = (info.state == State::Dead).then(|| self.time_of_death(info));
-        if let Some(time) = self.time_of_state(info) {
+        if let Some(time) = self.member_states.time_of_state(info) {
             member.since = time;
         } else if let Some(died) = died.flatten() {
             member.since = member.since.min(format_time(died));
         }
         let mut report = MemberReport::from(member);
-        report.loss = self.read(|node| shapes::loss(info, node));
+        report.loss = self.handle.read(|node| shapes::loss(info, node));
         report
     }
 
@@ -187,7 +287,7 @@ impl Handle {
         // A case that was replayed at startup has the time of that start.
         let admitted = recorder
             .admitted()
-            .map(|at| shapes::rfc3339(self.clock().wall(at)));
+            .map(|at| shapes::rfc3339(self.handle.clock().wall(at)));
         cases.extend(
             recent
                 .into_iter()

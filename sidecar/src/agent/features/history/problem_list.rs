@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 
 use muster_client::shapes::OpenProblem;
 
+use super::HistoryKeeper;
 use super::exchange::{Answer, Need};
-use crate::agent::handle::{Feature, Handle};
 use crate::history::Condition;
 use crate::problems::{self, TRUNCATED};
 
@@ -21,16 +21,12 @@ const COPY_AGE: (Duration, Duration) = (Duration::from_secs(30), Duration::from_
 
 /// The coordinator's last answer.
 #[derive(Default)]
-struct LocalCopy {
+pub(super) struct LocalCopy {
     problems: Vec<OpenProblem>,
     requested: Option<Instant>,
 }
 
-impl Feature for LocalCopy {
-    fn deliver(&mut self, _: &Handle) {}
-}
-
-impl Handle {
+impl HistoryKeeper {
     /// Asks the coordinator. `None` if it does not answer.
     pub(crate) async fn conditions(&self) -> Option<Vec<OpenProblem>> {
         self.fetch_conditions(PAGES).await
@@ -38,22 +34,22 @@ impl Handle {
 
     async fn fetch_conditions(&self, pages: usize) -> Option<Vec<OpenProblem>> {
         let list = collect(pages, |need| self.exchange(need)).await?;
-        self.feature::<LocalCopy>().problems.clone_from(&list);
+        self.copy.borrow_mut().problems.clone_from(&list);
         Some(list)
     }
 
     /// The conditions, without waiting. While this agent sees no sign of any, it asks nobody, so
     /// scraping a healthy cluster costs the coordinator nothing.
     pub(crate) fn known_conditions(&self) -> Vec<OpenProblem> {
-        let now = self.clock().now();
+        let now = self.handle.clock().now();
         if !self.has_quorum() {
             return Vec::new();
         }
-        if self.read(|node| node.decides(now)) {
+        if self.handle.read(|node| node.decides(now)) {
             return self.own_conditions();
         }
-        let down = self.read(|node| self.services_down(node, now));
-        let (snapshot, mut copy) = (self.catalog().snapshot(), self.feature::<LocalCopy>());
+        let down = self.handle.read(|node| self.services_down(node, now));
+        let (snapshot, mut copy) = (self.catalog.snapshot(), self.copy.borrow_mut());
         copy.problems.retain(|of| {
             let is_down = of.what == Condition::ServiceDown.as_str()
                 && !snapshot.serves(of.name.as_deref().unwrap_or_default());
@@ -67,9 +63,9 @@ impl Handle {
             && copy.requested.is_none_or(|at| at.elapsed() >= age)
         {
             copy.requested = Some(Instant::now());
-            let handle = self.clone();
-            let fetch = async move { drop(handle.fetch_conditions(COPY_PAGES).await) };
-            if let Some(task) = self.spawn(fetch) {
+            let keeper = self.clone();
+            let fetch = async move { drop(keeper.fetch_conditions(COPY_PAGES).await) };
+            if let Some(task) = self.handle.spawn(fetch) {
                 task.detach();
             }
         }

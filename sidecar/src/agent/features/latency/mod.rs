@@ -3,6 +3,7 @@
 
 mod selection;
 
+use std::cell::{RefCell, RefMut};
 use std::collections::BTreeMap;
 use std::rc::{Rc, Weak};
 use std::time::Duration;
@@ -10,11 +11,11 @@ use std::time::Duration;
 use muster_client::shapes::Rtt;
 use muster_swim::{LatencyRow, LatencyTicket, Name, Node, State, Time};
 use smol::Timer;
-use smol::channel::{Sender, bounded};
 use smol::lock::Mutex;
 
-use crate::agent::command::CommandError;
-use crate::agent::handle::{Feature, Handle};
+use crate::agent::command_error::CommandError;
+use crate::agent::handle::Handle;
+use crate::agent::jobs::Reply;
 use crate::shapes;
 use selection::Candidate;
 
@@ -29,9 +30,16 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum number of different selections that wait for a collection.
 const QUEUED: usize = 4;
 
+/// Serves the clients that ask for round-trip times.
+#[derive(Clone)]
+pub(crate) struct Latency {
+    handle: Handle,
+    state: Rc<RefCell<Collections>>,
+}
+
 #[derive(Default)]
-struct Latency {
-    pending: BTreeMap<LatencyTicket, Sender<Vec<LatencyRow>>>,
+struct Collections {
+    pending: BTreeMap<LatencyTicket, Reply<Vec<LatencyRow>>>,
     cache: BTreeMap<Selection, (Time, Rc<Rtt>)>,
     /// The requests that wait for a selection keep its entry alive.
     queued: BTreeMap<Selection, Weak<()>>,
@@ -39,17 +47,7 @@ struct Latency {
     turn: Rc<Mutex<Time>>,
 }
 
-impl Feature for Latency {
-    fn deliver(&mut self, handle: &Handle) {
-        while let Some((ticket, rows)) = handle.change(Node::poll_latency) {
-            if let Some(client) = self.pending.remove(&ticket) {
-                let _ = client.try_send(rows);
-            }
-        }
-    }
-}
-
-impl Latency {
+impl Collections {
     fn cached(&mut self, selection: &Selection, now: Time) -> Option<Rc<Rtt>> {
         self.cache.retain(|_, (at, _)| now < *at + CACHED);
         self.cache.get(selection).map(|(_, rtt)| Rc::clone(rtt))
@@ -70,45 +68,60 @@ impl Latency {
     }
 }
 
-impl Handle {
+impl Latency {
+    pub(super) fn new(handle: Handle) -> Latency {
+        Latency {
+            handle,
+            state: Rc::default(),
+        }
+    }
+
+    fn state(&self) -> RefMut<'_, Collections> {
+        self.state.borrow_mut()
+    }
+
+    pub(super) fn deliver(&self) {
+        while let Some((ticket, rows)) = self.handle.change(Node::poll_latency) {
+            if let Some(reply) = self.state().pending.remove(&ticket) {
+                reply.send(Ok(rows));
+            }
+        }
+    }
+
     /// The round-trip times between the selected members, measured now or a moment ago.
     pub(crate) async fn rtt(&self, selection: Selection) -> Result<Rc<Rtt>, CommandError> {
-        let cached = || {
-            self.feature::<Latency>()
-                .cached(&selection, self.clock().now())
-        };
+        let cached = || self.state().cached(&selection, self.handle.clock().now());
         if let Some(rtt) = cached() {
             return Ok(rtt);
         }
-        let _place = self.feature::<Latency>().enqueue(&selection)?;
-        let turn = Rc::clone(&self.feature::<Latency>().turn);
+        let _place = self.state().enqueue(&selection)?;
+        let turn = Rc::clone(&self.state().turn);
         let mut earliest = turn.lock().await;
         if let Some(rtt) = cached() {
             return Ok(rtt);
         }
-        Timer::after(earliest.since(self.clock().now())).await;
-        *earliest = self.clock().now() + INTERVAL;
-        let (total, members) = selection.sample(self.read(candidates));
+        Timer::after(earliest.since(self.handle.clock().now())).await;
+        *earliest = self.handle.clock().now() + INTERVAL;
+        let (total, members) = selection.sample(self.handle.read(candidates));
         let rows = self.collect(members.iter().map(|(name, _)| name.clone()).collect());
         let rows = rows.await?;
-        let (mut rtt, now) = (shapes::rtt(members, rows), self.clock().now());
-        (rtt.total, rtt.measured) = (total as u64, shapes::rfc3339(self.clock().wall(now)));
+        let (mut rtt, now) = (shapes::rtt(members, rows), self.handle.clock().now());
+        (rtt.total, rtt.measured) = (total as u64, shapes::rfc3339(self.handle.clock().wall(now)));
         let rtt = Rc::new(rtt);
         let entry = (now, Rc::clone(&rtt));
-        self.feature::<Latency>().cache.insert(selection, entry);
+        self.state().cache.insert(selection, entry);
         Ok(rtt)
     }
 
     async fn collect(&self, members: Vec<Name>) -> Result<Vec<LatencyRow>, CommandError> {
-        let (sender, rows) = bounded(1);
-        let start = move |handle: &Handle, now| {
+        let latency = self.clone();
+        let start = move |handle: &Handle, reply, now| {
             handle.check_running()?;
             let ticket = handle.change(|node| node.measure_latency(&members, now));
-            handle.feature::<Latency>().pending.insert(ticket, sender);
+            latency.state().pending.insert(ticket, reply);
             Ok(())
         };
-        self.run_in_loop(start).await?;
-        rows.recv().await.map_err(|_| CommandError::Stopping)
+        self.handle.start_in_loop(start).await
     }
 }
 

@@ -6,8 +6,8 @@ use std::net::IpAddr;
 use muster_swim::{AppHealth, CheckResult, Node, Thresholds};
 use smol::Timer;
 
+use super::Services;
 use super::reporter::{Reporter, result_of};
-use crate::agent::handle::Handle;
 use crate::probe::resolver;
 use crate::service::Host;
 
@@ -25,7 +25,7 @@ pub(super) async fn run(to: Reporter, host: Host) -> Option<()> {
     loop {
         let (result, pause) = match resolver::addresses(&host).await {
             Ok(found) => {
-                publish(&to.handle, &to.app, &host, found).await?;
+                publish(&to.services, &to.app, &host, found).await?;
                 (CheckResult::Passed, resolver::REFRESH)
             }
             Err(note) => (result_of((AppHealth::Failing, note)).1, resolver::RETRY),
@@ -35,10 +35,10 @@ pub(super) async fn run(to: Reporter, host: Host) -> Option<()> {
     }
 }
 
-impl Handle {
+impl Services {
     /// Publishes the address at which a check of the app's host name has passed.
     pub(crate) async fn confirm_address(&self, app: &str, address: IpAddr) -> Option<()> {
-        let service = self.read(|node| node.registration(app))?.service;
+        let service = self.handle.read(|node| node.registration(app))?.service;
         let host = Host::parse(service.details.host.as_deref()?)?;
         let is_new = service.address != Some(address) && is_usable(&host, address);
         // A client that runs the check may have another resolver, or report a false address.
@@ -47,7 +47,7 @@ impl Handle {
     }
 }
 
-async fn publish(handle: &Handle, app: &str, host: &Host, found: Vec<IpAddr>) -> Option<()> {
+async fn publish(services: &Services, app: &str, host: &Host, found: Vec<IpAddr>) -> Option<()> {
     let (app, host) = (app.to_owned(), host.clone());
     let update = move |node: &mut Node, now| {
         let Some(mut registration) = node.registration(&app) else {
@@ -62,8 +62,8 @@ async fn publish(handle: &Handle, app: &str, host: &Host, found: Vec<IpAddr>) ->
             false => Ok(()),
         }
     };
-    handle.save_recent();
-    handle.change_service(update).await.ok()
+    services.save_recent();
+    services.change_service(update).await.ok()
 }
 
 /// Many hosts resolve their own name to a loopback address, which is of no use to others.

@@ -92,7 +92,7 @@ impl Checker {
                     };
                     self.log_omitted_note(&result);
                     if matches!(self.plan.host, Host::Name(_)) {
-                        self.to.handle.save_recent();
+                        self.to.services.save_recent();
                     }
                     if self.to.report(result, None).await.is_err() {
                         return;
@@ -123,7 +123,10 @@ impl Checker {
                         probe::run_within(&plan.check, &plan.host, &[], &route).await;
                     let has_passed = finding.0 != AppHealth::Failing;
                     if let Some(address) = address.filter(|_| has_passed && plan.chooses_address) {
-                        self.to.handle.confirm_address(&self.to.app, address).await;
+                        self.to
+                            .services
+                            .confirm_address(&self.to.app, address)
+                            .await;
                     }
                     result_of(finding)
                 }
@@ -185,7 +188,7 @@ impl Checker {
         };
         // A server that is starting refuses connections, which is not the lasting cause.
         let cause = note.split(':').next().unwrap_or_default();
-        if self.logged_cause != cause && self.to.handle.read(is_bare) {
+        if self.logged_cause != cause && self.to.services.handle.read(is_bare) {
             cause.clone_into(&mut self.logged_cause);
             tracing::info!(app = self.to.app, note, "check-note-omitted");
         }
@@ -193,7 +196,7 @@ impl Checker {
 
     /// The result to report. A warning counts as a failure until the process has passed once.
     fn judge(&mut self, health: AppHealth, mut result: CheckResult) -> Option<CheckResult> {
-        self.to.handle.catalog().counters.checks[health as usize].increment();
+        self.to.services.catalog().counters.checks[health as usize].increment();
         if let CheckResult::Warned(note) = &result
             && !self.has_passed
             && !self.plan.check.trusts_warnings
@@ -217,7 +220,7 @@ impl Checker {
     /// Whether the endpoint is retained from before a restart of the agent. `None` until the
     /// other members have said so.
     fn was_listed(&self) -> Option<bool> {
-        self.to.handle.read(|node| {
+        self.to.services.handle.read(|node| {
             if node.catalog_state() == CatalogState::Synchronizing {
                 return None;
             }

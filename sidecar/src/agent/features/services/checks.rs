@@ -11,7 +11,6 @@ use super::plan::Plan;
 
 use super::reporter::{Report, Reporter};
 use super::{ServiceFailure, Services, address, checker, heartbeats};
-use crate::agent::handle::Handle;
 use crate::catalog::{OwnService, SharedCatalog};
 use crate::probe::Finding;
 use crate::service::{Probe, ServiceSpec};
@@ -37,9 +36,9 @@ struct Running {
 }
 
 impl Checks {
-    pub(super) fn new(handle: &Handle, app: &str, attachment: Attachment) -> Checks {
+    pub(super) fn new(services: &Services, app: &str, attachment: Attachment) -> Checks {
         let (catalog, service) = (
-            Arc::clone(handle.catalog()),
+            Arc::clone(services.catalog()),
             OwnService {
                 attachment,
                 ..OwnService::default()
@@ -55,7 +54,7 @@ impl Checks {
     }
 
     /// A check that stays keeps its results, and also its schedule unless it checks something else.
-    pub(super) fn apply(&mut self, handle: &Handle, spec: &ServiceSpec) {
+    pub(super) fn apply(&mut self, services: &Services, spec: &ServiceSpec) {
         self.catalog.change_own_checks(|own| {
             if let Some(own) = own.services.get_mut(&spec.app) {
                 own.checks.clone_from(&spec.checks);
@@ -63,16 +62,19 @@ impl Checks {
             }
         });
         let to = |id: &str| Reporter {
-            handle: handle.clone(),
+            services: services.clone(),
             app: spec.app.clone(),
             attachment: self.attachment,
             id: id.to_owned(),
         };
         let name = spec.host().filter(|_| spec.service.details.host.is_some());
-        self.resolving =
-            name.and_then(|name| handle.spawn(address::run(to(address::CHECK.0), name)));
+        self.resolving = name.and_then(|name| {
+            services
+                .handle
+                .spawn(address::run(to(address::CHECK.0), name))
+        });
         let mut before = std::mem::take(&mut self.running);
-        for plan in handle.plans(spec) {
+        for plan in services.plans(spec) {
             let (id, has_ttl) = (plan.check.id.clone(), plan.check.ttl().is_some());
             let running = match before
                 .remove(&id)
@@ -83,7 +85,7 @@ impl Checks {
             };
             self.running.extend(running.map(|running| (id, running)));
         }
-        handle.save_recent();
+        services.save_recent();
     }
 }
 
@@ -99,12 +101,12 @@ impl Drop for Checks {
 impl Running {
     /// `None` if the agent runs no tasks.
     fn start(to: Reporter, plan: Plan) -> Option<Running> {
-        let (handle, check) = (to.handle.clone(), &plan.check);
+        let (services, check) = (to.services.clone(), &plan.check);
         let is_reported = matches!(check.probe, Some(Probe::Reported | Probe::Ttl(_)));
         let reports = is_reported.then(|| expect_reports(&to));
         let first = to.show(None).map(|health| (health, String::new()));
         let ((changes, changed), own) = (bounded(1), plan.clone());
-        let _task = handle.spawn(async move {
+        let _task = services.handle.spawn(async move {
             match (own.check.ttl(), reports) {
                 (Some(ttl), Some(reports)) => {
                     _ = heartbeats::run(to, (ttl, changed), reports, first).await
@@ -138,13 +140,13 @@ impl Running {
 
 fn expect_reports(to: &Reporter) -> Receiver<Report> {
     let (sender, receiver) = bounded(QUEUED_REPORTS);
-    let reports = &mut to.handle.feature::<Services>().reports;
+    let reports = &mut to.services.state().reports;
     reports.retain(|_, to| !to.is_closed());
     reports.insert((to.app.clone(), to.id.clone()), sender);
     receiver
 }
 
-impl Handle {
+impl Services {
     /// Passes a client's result to the check with this ID, or to all of the app's that take one.
     pub(crate) async fn report_check(
         &self,
@@ -154,7 +156,7 @@ impl Handle {
     ) -> Result<(), ServiceFailure> {
         let is_meant = |of: &(String, String)| of.0 == app && id.is_none_or(|id| id == of.1);
         let checks: Vec<_> = self
-            .feature::<Services>()
+            .state()
             .reports
             .iter()
             .filter(|(of, to)| is_meant(of) && !to.is_closed())

@@ -11,8 +11,7 @@ use smol::channel::{Receiver, Sender, bounded};
 use smol::future::{or, pending};
 
 use super::drain::AppsFile;
-use super::{ServiceFailure, Serving, Start};
-use crate::agent::handle::Handle;
+use super::{ServiceFailure, Services, Serving, Start};
 use crate::service::ServiceSpec;
 
 /// The pause before a service that could not be registered is tried again.
@@ -30,9 +29,12 @@ pub(super) struct Configured {
 }
 
 impl Configured {
-    pub(super) fn start(handle: &Handle, drained: Rc<AppsFile>) -> Configured {
+    pub(super) fn start(services: &Services, drained: Rc<AppsFile>) -> Configured {
         let (sender, receiver) = bounded(1);
-        if let Some(task) = handle.spawn(run(handle.clone(), receiver, drained)) {
+        if let Some(task) = services
+            .handle
+            .spawn(run(services.clone(), receiver, drained))
+        {
             task.detach();
         }
         Configured {
@@ -42,12 +44,12 @@ impl Configured {
         }
     }
 
-    pub(super) fn set(&mut self, services: Vec<ServiceSpec>) {
-        self.apps = services.iter().map(|spec| spec.app.clone()).collect();
+    pub(super) fn set(&mut self, specs: Vec<ServiceSpec>) {
+        self.apps = specs.iter().map(|spec| spec.app.clone()).collect();
         let (applying, applied) = bounded(1);
         self.applied = applied;
         // This replaces a list that the task has not taken yet.
-        let _ = self.sender.force_send((services, applying));
+        let _ = self.sender.force_send((specs, applying));
     }
 
     /// Checks that these services fit together with the apps that clients have attached.
@@ -78,7 +80,7 @@ impl Configured {
     }
 }
 
-async fn run(handle: Handle, lists: Receiver<List>, drained: Rc<AppsFile>) {
+async fn run(services: Services, lists: Receiver<List>, drained: Rc<AppsFile>) {
     let (mut wanted, mut registered) = (Vec::new(), BTreeMap::new());
     let mut errors: BTreeMap<String, String> = BTreeMap::new();
     loop {
@@ -94,10 +96,10 @@ async fn run(handle: Handle, lists: Receiver<List>, drained: Rc<AppsFile>) {
         };
         let (list, _applying) = list.unzip();
         wanted = list.unwrap_or(wanted);
-        remove_others(&handle, &wanted, &mut registered).await;
+        remove_others(&services, &wanted, &mut registered).await;
         let earlier = std::mem::take(&mut errors);
         for spec in &wanted {
-            if let Err(error) = register(&handle, spec, &mut registered, &drained)
+            if let Err(error) = register(&services, spec, &mut registered, &drained)
                 .await
                 .map_err(|error| error.to_string())
             {
@@ -120,18 +122,18 @@ async fn run(handle: Handle, lists: Receiver<List>, drained: Rc<AppsFile>) {
 type Registered = BTreeMap<String, (ServiceSpec, Serving)>;
 
 /// Ends the services that are no longer wanted, and forgets those that a client has ended.
-async fn remove_others(handle: &Handle, wanted: &[ServiceSpec], registered: &mut Registered) {
+async fn remove_others(services: &Services, wanted: &[ServiceSpec], registered: &mut Registered) {
     for (app, (spec, serving)) in std::mem::take(registered) {
-        if serving.is_up(handle) && wanted.iter().any(|spec| spec.app == app) {
+        if serving.is_up(services) && wanted.iter().any(|spec| spec.app == app) {
             registered.insert(app, (spec, serving));
         } else {
-            serving.end(handle).await;
+            serving.end(services).await;
         }
     }
 }
 
 async fn register(
-    handle: &Handle,
+    services: &Services,
     spec: &ServiceSpec,
     registered: &mut Registered,
     drained: &AppsFile,
@@ -139,12 +141,12 @@ async fn register(
     match registered.get_mut(&spec.app) {
         Some((known, _)) if known == spec => {}
         Some((known, serving)) => {
-            handle.update_service(spec, serving).await?;
+            services.update_service(spec, serving).await?;
             known.clone_from(spec);
         }
         None => {
             let is_draining = drained.apps().contains(&spec.app);
-            let serving = handle
+            let serving = services
                 .start_service(spec, Start::Stored { is_draining })
                 .await?;
             registered.insert(spec.app.clone(), (spec.clone(), serving));

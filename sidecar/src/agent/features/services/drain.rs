@@ -10,7 +10,8 @@ use smol::lock::{Mutex, MutexGuard};
 
 use super::ServiceFailure;
 use crate::agent::blocking;
-use crate::agent::state_file::{self, Found, Lasts, Location};
+use crate::agent::state_file::{Found, Location};
+use crate::atomic_file::{self, Lasts};
 
 const NAME: &str = "draining";
 
@@ -104,7 +105,7 @@ impl AppsFile {
         let (turn, path, mut apps) = (self.turn.lock().await, self.path.clone(), self.apps());
         change(&mut apps);
         let text: String = apps.iter().flat_map(|app| [app.as_str(), "\n"]).collect();
-        blocking::run(move || state_file::replace(&path, text.as_bytes(), Lasts::Forever))
+        blocking::run(move || atomic_file::replace(&path, text.as_bytes(), Lasts::Forever))
             .await
             .map_err(|error| ServiceFailure::Storage(self.path.clone(), error))?;
         self.apps.replace(apps);
@@ -114,14 +115,14 @@ impl AppsFile {
 
 fn write(path: &Path, drain: Drain) -> io::Result<()> {
     match drain {
-        Drain::Off => state_file::remove(path)?,
+        Drain::Off => atomic_file::remove(path)?,
         Drain::On => {
             let mut options = fs::File::options();
             let options = options.write(true).create(true).truncate(false);
             options.open(path)?.sync_all()?;
         }
         // A failed write must not leave an empty file, which would drain the next instance.
-        Drain::WithLocks => return state_file::replace(path, LOCKS, Lasts::Forever),
+        Drain::WithLocks => return atomic_file::replace(path, LOCKS, Lasts::Forever),
     }
-    state_file::sync_directory_of(path)
+    atomic_file::sync_directory_of(path)
 }

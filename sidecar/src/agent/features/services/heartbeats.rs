@@ -51,7 +51,7 @@ pub(super) async fn run(
         let mut taken = None;
         match (step, expires.and_then(|at| now.checked_duration_since(at))) {
             (Step::Heartbeat((finding, waiting)), _) => {
-                to.handle.catalog().counters.checks[finding.0 as usize].increment();
+                to.services.catalog().counters.checks[finding.0 as usize].increment();
                 (last, taken) = (Some(finding), Some(waiting));
                 (expires, is_extended) = (Some(now + ttl), false);
             }
@@ -72,7 +72,7 @@ pub(super) async fn run(
                 .await
                 .ok()?;
             if std::mem::replace(&mut shown, health) != health {
-                to.handle.save_recent();
+                to.services.save_recent();
             }
         }
         drop(taken);

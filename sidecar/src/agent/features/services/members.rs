@@ -6,21 +6,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use muster_swim::{Agreement, Name, Node, View};
-use smol::channel::{Sender, bounded};
 
 use super::Services;
-use crate::agent::command::Command;
-use crate::agent::handle::Handle;
 use crate::catalog::{MemberEntry, SharedCatalog, Snapshot};
 use crate::settings::Settings;
-
-/// How many requests for a confirmation can wait. Further ones wait to be queued.
-const CONFIRMATIONS: usize = 1024;
 
 #[derive(Default)]
 pub(super) struct Members {
     /// Set if the catalog must have the members: how long their names resolve after they end.
     grace: Option<Duration>,
+    /// Whether it must have their round-trip times, by which Consul's API can sort.
+    has_round_trips: bool,
     /// Those that had an event since the shared catalog was updated.
     noted: BTreeSet<Name>,
     /// The voters of the view with which it was last updated.
@@ -33,6 +29,7 @@ impl Members {
         let has_listener = settings.dns.is_some() || settings.consul_http.is_some();
         Members {
             grace: has_listener.then_some(settings.restart_grace),
+            has_round_trips: settings.consul_http.is_some(),
             ..Members::default()
         }
     }
@@ -72,26 +69,25 @@ impl Members {
     }
 }
 
-impl Handle {
+impl Services {
     /// Notes that a member may have changed.
     pub(in crate::agent) fn note_member(&self, name: &Name) {
-        self.feature::<Services>()
-            .members
-            .noted
-            .insert(name.clone());
+        self.state().members.noted.insert(name.clone());
     }
 
     /// Updates the members, their lost endpoints and the coordinator in the shared catalog.
     pub(in crate::agent) fn publish_members(&self) {
-        let members = &mut self.feature::<Services>().members;
-        members
-            .noted
-            .extend(std::iter::from_fn(|| self.change(Node::poll_member_change)));
+        let members = &mut self.state().members;
+        members.noted.extend(std::iter::from_fn(|| {
+            self.handle.change(Node::poll_member_change)
+        }));
         if members.grace.is_none() && members.noted.is_empty() {
             return;
         }
-        self.read(|node| {
-            let agreement = members.grace.map(|_| node.agreement(self.clock().now()));
+        self.handle.read(|node| {
+            let agreement = members
+                .grace
+                .map(|_| node.agreement(self.handle.clock().now()));
             let coordinator = agreement.and_then(|agreement| members.follow(agreement));
             let (catalog, snapshot) = (self.catalog(), self.catalog().snapshot());
             let changes = members.changes(&snapshot, node);
@@ -102,7 +98,7 @@ impl Handle {
                 changes.is_empty() && found.is_empty() && coordinator == snapshot.coordinator;
             // Otherwise the update would copy it.
             drop(snapshot);
-            if self.listeners().consul_http.is_some() {
+            if members.has_round_trips {
                 publish_round_trips(&members.noted, catalog, node);
             }
             if !is_current {
@@ -116,28 +112,6 @@ impl Handle {
             }
         });
         members.noted.clear();
-    }
-
-    /// Lets another thread ask for the latest view. Each request is a channel for the answer:
-    /// whether the coordinator has confirmed it. Requests that wait together cost one round trip.
-    pub(crate) fn confirm_views(&self) -> Sender<Sender<bool>> {
-        let (sender, requests) = bounded::<Sender<bool>>(CONFIRMATIONS);
-        let handle = self.clone();
-        let serve = async move {
-            while let Ok(first) = requests.recv().await {
-                let others = std::iter::from_fn(|| requests.try_recv().ok());
-                let waiting: Vec<_> = others.take(CONFIRMATIONS).chain([first]).collect();
-                let is_confirmed = handle.command(Command::ConfirmView).await.is_ok();
-                for answer in waiting {
-                    // Its client may have disconnected.
-                    let _ = answer.try_send(is_confirmed);
-                }
-            }
-        };
-        if let Some(task) = self.spawn(serve) {
-            task.detach();
-        }
-        sender
     }
 }
 

@@ -18,8 +18,7 @@ mod registry;
 mod reporter;
 mod runs;
 
-pub(in crate::agent) use runs::Runs;
-
+use std::cell::{RefCell, RefMut};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::IpAddr;
@@ -28,8 +27,9 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use muster_client::shapes::EndpointRun;
 use muster_swim::{
-    App, AppError, Attachment, CatalogState, Ending, Node, Registration, ServiceError,
+    App, AppError, Attachment, CatalogState, Ending, Name, Node, Registration, ServiceError,
     ServiceUpdate, Time,
 };
 use smol::Task;
@@ -45,10 +45,15 @@ use self::recent::{Healths, Recent};
 use self::registry::Registry;
 pub(crate) use self::registry::{Write, WriteError, WriteRequest};
 use self::reporter::Report;
-use super::apps::{AppSnapshot, attached, fit_note};
-use crate::agent::command::{AppCommand, Attached, Command, CommandError};
-use crate::agent::handle::{Feature, Handle};
+use self::runs::Runs;
+use super::apps::{AppSnapshot, Apps, Attached, fit_note};
+use crate::access::CurrentRules;
+use crate::agent::command_error::CommandError;
+use crate::agent::events::Types;
+use crate::agent::handle::Handle;
+use crate::agent::recorder::Recorder;
 use crate::agent::state_file::Location;
+use crate::catalog::SharedCatalog;
 use crate::service::ServiceSpec;
 use crate::settings::Settings;
 
@@ -109,22 +114,22 @@ pub(crate) struct Serving {
 
 impl Serving {
     /// An administrator can end any app.
-    fn is_up(&self, handle: &Handle) -> bool {
+    fn is_up(&self, services: &Services) -> bool {
         let attachment = self.attached.attachment();
-        handle.read(|node| {
+        services.handle.read(|node| {
             node.apps()
                 .running()
                 .any(|(_, app)| app.attachment == attachment)
         })
     }
 
-    async fn end(self, handle: &Handle) {
+    async fn end(self, services: &Services) {
         let (app, attachment) = (self.attached.app().to_owned(), self.attached.attachment());
         let end = move |node: &mut Node, now| {
             Ok(node.end_app(&app, Some(attachment), Ending::Detached, now)?)
         };
         // This fails if it has ended already.
-        let _ = handle.change_service(end).await;
+        let _ = services.change_service(end).await;
     }
 }
 
@@ -139,13 +144,24 @@ enum Start {
     },
 }
 
-/// The state of this feature.
+/// Registers and checks this member's services, and keeps the shared catalog current.
+#[derive(Clone)]
+pub(crate) struct Services {
+    handle: Handle,
+    recorder: Rc<RefCell<Recorder>>,
+    apps: Apps,
+    rules: CurrentRules,
+    catalog: Arc<SharedCatalog>,
+    state: Rc<RefCell<State>>,
+    runs: Rc<RefCell<Runs>>,
+}
+
 #[derive(Default)]
-struct Services {
+struct State {
     /// Where the checks of clients may connect, besides their own host.
     check_subnets: Vec<ipnet::IpNet>,
     /// What the shared catalog has.
-    state: CatalogState,
+    catalog_state: CatalogState,
     members: Members,
     /// Whether the endpoints end with the agent, as those of an embedding program do.
     is_embedded: bool,
@@ -158,22 +174,58 @@ struct Services {
     reports: BTreeMap<(String, String), Sender<Report>>,
 }
 
-impl Feature for Services {
+impl Services {
+    pub(super) fn new(
+        handle: Handle,
+        recorder: Rc<RefCell<Recorder>>,
+        apps: Apps,
+        rules: CurrentRules,
+    ) -> Services {
+        let instance = handle.read(|node| node.identity().instance);
+        Services {
+            handle,
+            recorder,
+            apps,
+            rules,
+            catalog: Arc::new(SharedCatalog::new(instance.0)),
+            state: Rc::default(),
+            runs: Rc::default(),
+        }
+    }
+
+    fn state(&self) -> RefMut<'_, State> {
+        self.state.borrow_mut()
+    }
+
+    pub(crate) fn catalog(&self) -> &Arc<SharedCatalog> {
+        &self.catalog
+    }
+
+    /// Call this for each event about an app.
+    pub(in crate::agent) fn review_runs(&self, member: &Name, app: &Arc<str>) {
+        self.runs.borrow_mut().review_app(member, app, &self.handle);
+    }
+
+    /// The endpoints that have not ended, of the services that a stream follows.
+    pub(crate) fn endpoint_runs(&self, types: &Types) -> Vec<EndpointRun> {
+        self.runs.borrow().describe(types)
+    }
+
     /// Copies the node's changes to the shared catalog.
-    fn deliver(&mut self, handle: &Handle) {
-        handle.review_vanished_runs();
+    pub(super) fn deliver(&self) {
+        let (handle, mut runs) = (&self.handle, self.runs.borrow_mut());
+        runs.review_vanished(handle);
         let updates = std::iter::from_fn(|| handle.change(Node::poll_service_update));
         let (updates, state): (Vec<_>, _) = (updates.collect(), handle.read(Node::catalog_state));
-        if !updates.is_empty() || state != self.state {
-            self.state = state;
-            handle.follow_runs(&updates, state);
-            handle
-                .recorder()
-                .forget_ended_apps(&handle.catalog().snapshot());
+        if !updates.is_empty() || state != self.state().catalog_state {
+            self.state().catalog_state = state;
+            runs.follow(&updates, state, handle);
+            let mut recorder = self.recorder.borrow_mut();
+            recorder.forget_ended_apps(&self.catalog.snapshot());
             for listing in updates.iter().filter_map(|update| update.listing.as_ref()) {
-                handle.recorder().note_service(listing);
+                recorder.note_service(listing);
             }
-            handle.catalog().update(|snapshot| {
+            self.catalog().update(|snapshot| {
                 snapshot.state = state;
                 for ServiceUpdate {
                     name,
@@ -183,26 +235,22 @@ impl Feature for Services {
                 } in updates
                 {
                     let vanished = snapshot.set_endpoints(&name, members.as_deref(), listing);
-                    handle.read(|node| snapshot.keep_lost(&name, vanished, node));
+                    self.handle
+                        .read(|node| snapshot.keep_lost(&name, vanished, node));
                 }
             });
         }
     }
-}
 
-impl Handle {
     /// Opens the catalog, and registers the services of the settings. Call it before any client can
-    /// attach. `file` gives the path of a state file.
-    pub(crate) fn start_services(
-        &self,
-        settings: &Settings,
-        saved: SavedServices,
-        is_embedded: bool,
-    ) {
+    /// attach.
+    pub(crate) fn start(&self, settings: &Settings, saved: SavedServices, is_embedded: bool) {
         let (drain, drained_apps) = (saved.drain, Rc::new(saved.drained_apps));
-        self.change_soon(move |node, now| drain.apply(node, now));
-        self.change(|node| node.track_member_changes(settings.consul_http.is_some()));
-        *self.feature() = Services {
+        self.handle
+            .change_soon(move |node, now| drain.apply(node, now));
+        self.handle
+            .change(|node| node.track_member_changes(settings.consul_http.is_some()));
+        *self.state() = State {
             members: Members::new(settings),
             is_embedded,
             drain_file: Some(Arc::new(saved.drain_file)),
@@ -210,43 +258,46 @@ impl Handle {
             drained_apps: Some(drained_apps),
             registry: Some(Registry::start(self, saved.registry)),
             recent: Recent::start(self, saved.recent),
-            ..Services::default()
+            ..State::default()
         };
-        self.configure_services(settings);
+        self.configure(settings);
     }
 
     /// Why the services of reloaded settings cannot be applied, if that is so.
-    pub(in crate::agent) fn check_services(&self, settings: &Settings) -> Result<(), String> {
-        let services = self.feature::<Services>();
-        let configured = services.configured.as_ref();
+    pub(in crate::agent) fn check(&self, settings: &Settings) -> Result<(), String> {
+        let state = self.state();
+        let configured = state.configured.as_ref();
         configured.map_or(Ok(()), |configured| {
-            self.read(|node| configured.check(&settings.services, node))
+            self.handle
+                .read(|node| configured.check(&settings.services, node))
         })
     }
 
     /// Applies the services and the grace period of the settings.
-    pub(in crate::agent) fn configure_services(&self, settings: &Settings) {
-        let mut services = self.feature::<Services>();
+    pub(in crate::agent) fn configure(&self, settings: &Settings) {
+        let mut state = self.state();
         let subnets = settings.check_subnets.iter();
-        services.check_subnets = subnets.filter_map(|text| text.parse().ok()).collect();
+        state.check_subnets = subnets.filter_map(|text| text.parse().ok()).collect();
         let grace = settings.restart_grace;
-        let own_grace = if services.is_embedded {
+        let own_grace = if state.is_embedded {
             Duration::ZERO
         } else {
             grace
         };
-        services.members.set_grace(grace);
-        self.change_soon(move |node, now| node.set_restart_grace(own_grace, now));
-        self.change_soon(move |node, now| node.open_catalog(grace, now));
-        if let Some(configured) = &mut services.configured {
+        state.members.set_grace(grace);
+        self.handle
+            .change_soon(move |node, now| node.set_restart_grace(own_grace, now));
+        self.handle
+            .change_soon(move |node, now| node.open_catalog(grace, now));
+        if let Some(configured) = &mut state.configured {
             configured.set(settings.services.clone());
         }
     }
 
     /// Waits until the services of the latest settings are registered.
-    pub(in crate::agent) async fn services_applied(&self) {
+    pub(in crate::agent) async fn applied(&self) {
         let applied = self
-            .feature::<Services>()
+            .state()
             .configured
             .as_ref()
             .map(|configured| configured.applied.clone());
@@ -256,7 +307,7 @@ impl Handle {
     }
 
     /// Attaches a service, and starts its checks. `snapshot` is its state before a restart.
-    pub(crate) async fn attach_service(
+    pub(crate) async fn attach(
         &self,
         spec: &ServiceSpec,
         snapshot: Option<AppSnapshot>,
@@ -271,12 +322,7 @@ impl Handle {
         spec: &ServiceSpec,
         start: Start,
     ) -> Result<Serving, ServiceFailure> {
-        let earlier = self
-            .feature::<Services>()
-            .recent
-            .earlier
-            .get(&spec.app)
-            .cloned();
+        let earlier = self.state().recent.earlier.get(&spec.app).cloned();
         let earlier = earlier
             .filter(|_| !matches!(start, Start::New))
             .unwrap_or_default();
@@ -295,13 +341,13 @@ impl Handle {
         let attach = move |handle: &Handle, now| {
             let attachment =
                 handle.change(|node| node.attach_service(&app, &registration, ledger, now));
-            Ok(attachment.map(|attachment| attached(app, attachment, handle)))
+            Ok(attachment.map(|attachment| Attached::new(app, attachment, handle)))
         };
-        let attached = self.run_in_loop(attach).await??;
+        let attached = self.handle.run_in_loop(attach).await??;
         if let Some(warning) = spec.dns_warning() {
             tracing::warn!(app = spec.app, warning, "service-not-in-dns");
         }
-        self.feature::<Services>().recent.earlier.remove(&spec.app);
+        self.state().recent.earlier.remove(&spec.app);
         let mut checks = Checks::new(self, &spec.app, attached.attachment());
         checks.apply(self, spec);
         Ok(Serving {
@@ -377,16 +423,18 @@ impl Handle {
         is_draining: bool,
     ) -> Result<(), ServiceFailure> {
         // The drain of a stored service is its maintenance, which is stored too.
-        let registry = self.feature::<Services>().registry.clone();
+        let registry = self.state().registry.clone();
         if let Some(registry) = registry {
             registry
                 .set_maintenance(self, Some(app.clone()), is_draining)
                 .await?;
         }
-        let file = self.feature::<Services>().drained_apps.clone();
-        let is_up = self.read(|node| node.apps().get(&app).is_some_and(App::is_up));
+        let file = self.state().drained_apps.clone();
+        let is_up = self
+            .handle
+            .read(|node| node.apps().get(&app).is_some_and(App::is_up));
         let file = file.filter(|_| is_up && self.is_configured(&app));
-        let handle = self.clone();
+        let services = self.clone();
         self.finish_anyway(async move {
             let change = |apps: &mut BTreeSet<String>| match is_draining {
                 true => _ = apps.insert(app.clone()),
@@ -396,7 +444,7 @@ impl Handle {
                 Some(file) => Some(file.store(change).await?),
                 None => None,
             };
-            handle
+            services
                 .change_service(move |node, now| node.drain_app(&app, is_draining, now))
                 .await
         })
@@ -410,12 +458,8 @@ impl Handle {
         attachment: Option<Attachment>,
         ending: Ending,
     ) -> Result<(), ServiceFailure> {
-        let registry = self.feature::<Services>().registry.clone();
-        let end = self.command(Command::App(AppCommand::End {
-            app: app.clone(),
-            attachment,
-            ending,
-        }));
+        let registry = self.state().registry.clone();
+        let end = self.apps.end(app.clone(), attachment, ending);
         let owner = async {
             let registry = registry?;
             registry.has(&app).await.then_some(registry)
@@ -423,28 +467,28 @@ impl Handle {
         // The command must not wait for the registry: the caller has just checked whose app it is.
         let (owner, ended) = smol::future::zip(owner, end).await;
         ended?;
-        let (Some(registry), handle) = (owner, self.clone()) else {
+        let (Some(registry), services) = (owner, self.clone()) else {
             return Ok(());
         };
-        self.finish_anyway(async move { registry.forget_ended(&handle, &app).await })
+        self.finish_anyway(async move { registry.forget_ended(&services, &app).await })
             .await
     }
 
     /// Stores the state first, so that a restart cannot undo what was reported as done.
     pub(crate) async fn drain_member(&self, drain: Drain) -> Result<(), ServiceFailure> {
-        let file = self.feature::<Services>().drain_file.clone();
-        let registry = self.feature::<Services>().registry.clone();
-        let handle = self.clone();
+        let file = self.state().drain_file.clone();
+        let registry = self.state().registry.clone();
+        let services = self.clone();
         self.finish_anyway(async move {
             // A member in maintenance is shown as draining, so the same command ends both.
             if let Some(registry) = registry.filter(|_| drain == Drain::Off) {
-                registry.set_maintenance(&handle, None, false).await?;
+                registry.set_maintenance(&services, None, false).await?;
             }
             let _turn = match &file {
                 Some(file) => Some(file.store(drain).await?),
                 None => None,
             };
-            handle
+            services
                 .change_service(move |node, now| {
                     drain.apply(node, now);
                     Ok(())
@@ -459,7 +503,7 @@ impl Handle {
         &self,
         change: impl Future<Output = Result<(), ServiceFailure>> + 'static,
     ) -> Result<(), ServiceFailure> {
-        let mut task = Detached(self.spawn(change));
+        let mut task = Detached(self.handle.spawn(change));
         match &mut task.0 {
             Some(task) => task.await,
             None => Err(ServiceError::from(AppError::Leaving).into()),
@@ -468,7 +512,7 @@ impl Handle {
 
     /// Whether a configuration file defines this app.
     fn is_configured(&self, app: &str) -> bool {
-        let configured = &self.feature::<Services>().configured;
+        let configured = &self.state().configured;
         configured
             .as_ref()
             .is_some_and(|configured| configured.apps.contains(app))
@@ -479,6 +523,7 @@ impl Handle {
         change: impl FnOnce(&mut Node, Time) -> Result<(), ServiceError> + 'static,
     ) -> Result<(), ServiceFailure> {
         Ok(self
+            .handle
             .run_in_loop(|handle, now| Ok(handle.change(|node| change(node, now))))
             .await??)
     }

@@ -9,7 +9,6 @@ use smol::future::or;
 
 use super::reporter::Reporter;
 use super::{ServiceFailure, Services, address};
-use crate::agent::handle::Handle;
 use crate::agent::sockets::own_addresses;
 use crate::probe::{self, resolver};
 use crate::service::{Check, Host, Origin, ServiceSpec};
@@ -50,7 +49,7 @@ impl probe::Route for CheckRoute<'_> {
     fn permits(&self, address: IpAddr) -> bool {
         let origin = self.plan.check.origin;
         origin == Origin::Api && self.plan.host == Host::Ip(address)
-            || self.to.handle.permits(origin, address)
+            || self.to.services.permits(origin, address)
     }
 
     fn can_choose(&self) -> bool {
@@ -61,7 +60,7 @@ impl probe::Route for CheckRoute<'_> {
         if !self.plan.checks_own_name() {
             return found;
         }
-        self.to.handle.read(|node| {
+        self.to.services.handle.read(|node| {
             let current = node.registration(&self.to.app);
             let current = current.and_then(|registration| registration.service.address);
             let member = node.identity().addr.ip();
@@ -74,7 +73,7 @@ impl probe::Route for CheckRoute<'_> {
     }
 }
 
-impl Handle {
+impl Services {
     /// The first check without a TTL also watches the process.
     pub(super) fn plans(&self, spec: &ServiceSpec) -> Vec<Plan> {
         let (mut pid_file, service) = (spec.pid_file.clone(), &spec.service);
@@ -124,7 +123,7 @@ impl Handle {
 
     /// The member's own address may belong to a NAT gateway.
     fn checked_host(&self, check: &Check, endpoint: Option<Host>) -> Host {
-        let member = self.read(|node| node.identity().addr.ip());
+        let member = self.handle.read(|node| node.identity().addr.ip());
         let given = check
             .host
             .clone()
@@ -136,7 +135,7 @@ impl Handle {
     /// A remote caller never reaches a server that listens only for this host.
     fn permits(&self, origin: Origin, address: IpAddr) -> bool {
         let is_listed = || {
-            let subnets = &self.feature::<Services>().check_subnets;
+            let subnets = &self.state().check_subnets;
             subnets.iter().any(|subnet| subnet.contains(&address))
         };
         match origin {

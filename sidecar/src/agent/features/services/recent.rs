@@ -11,8 +11,8 @@ use smol::channel::{Receiver, Sender, bounded};
 
 use super::Services;
 use crate::agent::blocking;
-use crate::agent::handle::Handle;
-use crate::agent::state_file::{self, Found, Lasts, Location, boot_id};
+use crate::agent::state_file::{Found, Location, boot_id};
+use crate::atomic_file::{self, Lasts};
 use crate::catalog::OwnService;
 use crate::probe::resolver;
 use crate::service::Check;
@@ -44,11 +44,14 @@ pub(super) struct Recent {
 }
 
 impl Recent {
-    pub(super) fn start(handle: &Handle, saved: Saved) -> Recent {
+    pub(super) fn start(services: &Services, saved: Saved) -> Recent {
         let Saved { path, contents } = saved;
         resolver::restore(contents.addresses.clone());
         let (earlier, (changes, changed)) = (contents.heartbeats.clone(), bounded(1));
-        if let Some(task) = handle.spawn(keep(handle.clone(), path, contents, changed)) {
+        if let Some(task) = services
+            .handle
+            .spawn(keep(services.clone(), path, contents, changed))
+        {
             task.detach();
         }
         Recent {
@@ -58,10 +61,10 @@ impl Recent {
     }
 }
 
-impl Handle {
+impl Services {
     /// Writes the file soon, if its contents have changed.
     pub(super) fn save_recent(&self) {
-        if let Some(changes) = &self.feature::<Services>().recent.changes {
+        if let Some(changes) = &self.state().recent.changes {
             // If this fails, a write is due already.
             let _ = changes.try_send(());
         }
@@ -80,10 +83,10 @@ pub(super) fn healths(own: &OwnService) -> Healths {
     kept.filter_map(health).collect()
 }
 
-async fn keep(handle: Handle, path: PathBuf, mut stored: Contents, changed: Receiver<()>) {
+async fn keep(services: Services, path: PathBuf, mut stored: Contents, changed: Receiver<()>) {
     while changed.recv().await.is_ok() {
-        let mut heartbeats = handle.feature::<Services>().recent.earlier.clone();
-        for (app, own) in &handle.catalog().own_checks().services {
+        let mut heartbeats = services.state().recent.earlier.clone();
+        for (app, own) in &services.catalog().own_checks().services {
             heartbeats.insert(app.clone(), healths(own));
         }
         heartbeats.retain(|_, of| !of.is_empty());
@@ -127,6 +130,6 @@ fn decode(bytes: &[u8]) -> Option<Contents> {
 /// An outdated file could list an endpoint that has failed.
 fn write(path: &Path, contents: &Contents) -> io::Result<()> {
     let bytes = serde_json::to_vec(&(boot_id()?, contents))?;
-    state_file::replace(path, &bytes, Lasts::UntilReboot)
-        .inspect_err(|_| drop(state_file::remove(path)))
+    atomic_file::replace(path, &bytes, Lasts::UntilReboot)
+        .inspect_err(|_| drop(atomic_file::remove(path)))
 }

@@ -6,8 +6,7 @@ use muster_swim::{AppHealth, Attachment, CheckResult, Node};
 use smol::channel::Sender;
 
 use super::super::apps::fit_note;
-use super::ServiceFailure;
-use crate::agent::handle::Handle;
+use super::{ServiceFailure, Services};
 use crate::probe::Finding;
 
 /// A result from a client, and a channel that is closed when it has been taken.
@@ -15,7 +14,7 @@ pub(super) type Report = (Finding, Sender<Infallible>);
 
 #[derive(Clone)]
 pub(super) struct Reporter {
-    pub(super) handle: Handle,
+    pub(super) services: Services,
     pub(super) app: String,
     pub(super) attachment: Attachment,
     /// The ID of the check.
@@ -31,7 +30,7 @@ impl Reporter {
         output: Option<&str>,
     ) -> Result<Option<AppHealth>, ServiceFailure> {
         let Reporter {
-            handle,
+            services,
             app,
             attachment,
             id,
@@ -39,19 +38,19 @@ impl Reporter {
         let report = move |node: &mut Node, now| {
             node.report_named_check((&app, &id), attachment, &result, now)
         };
-        handle.change_service(report).await?;
+        services.change_service(report).await?;
         Ok(self.show(output))
     }
 
     /// Copies the node's state of the check to the list, and returns its health.
     pub(super) fn show(&self, output: Option<&str>) -> Option<AppHealth> {
-        let handle = &self.handle;
-        let state = handle.read(|node| {
+        let services = &self.services;
+        let state = services.handle.read(|node| {
             let (health, note) = node.check_state(&self.app, &self.id)?;
             Some((health, fit_note(output.unwrap_or(note)).into_owned()))
         });
         let health = state.as_ref().map(|(health, _)| *health);
-        handle.catalog().change_own_checks(|own| {
+        services.catalog().change_own_checks(|own| {
             let results = &mut own.services.get_mut(&self.app)?.results;
             match state {
                 Some(state) => results.insert(self.id.clone(), state),

@@ -37,7 +37,7 @@ struct Run {
 }
 
 #[derive(Default)]
-pub(in crate::agent) struct Runs {
+pub(super) struct Runs {
     all: RunTable,
     vanished: BTreeSet<Key>,
     contact: Contact,
@@ -46,60 +46,60 @@ pub(in crate::agent) struct Runs {
     is_publishing: bool,
 }
 
-impl Handle {
+impl Runs {
     /// Ends the runs whose endpoints have vanished, once that is certain.
-    pub(super) fn review_vanished_runs(&self) {
-        let (runs, now) = (&mut *self.runs(), self.clock().now());
-        if now < runs.next_review {
+    pub(super) fn review_vanished(&mut self, handle: &Handle) {
+        let now = handle.clock().now();
+        if now < self.next_review {
             return;
         }
-        runs.next_review = now + REVIEW_INTERVAL;
-        self.read(|node| runs.contact.update(node, now));
-        for key in runs.vanished.clone() {
-            runs.end_if_explained(&key, self);
+        self.next_review = now + REVIEW_INTERVAL;
+        handle.read(|node| self.contact.update(node, now));
+        for key in self.vanished.clone() {
+            self.end_if_explained(&key, handle);
         }
     }
 
     /// Call this for each change of the catalog.
-    pub(super) fn follow_runs(&self, updates: &[ServiceUpdate], state: CatalogState) {
-        let runs = &mut *self.runs();
-        self.read(|node| runs.contact.update(node, self.clock().now()));
+    pub(super) fn follow(
+        &mut self,
+        updates: &[ServiceUpdate],
+        state: CatalogState,
+        handle: &Handle,
+    ) {
+        handle.read(|node| self.contact.update(node, handle.clock().now()));
         for update in updates {
-            runs.apply(update, self);
+            self.apply(update, handle);
         }
-        if state != CatalogState::Synchronizing && !std::mem::replace(&mut runs.is_publishing, true)
+        if state != CatalogState::Synchronizing && !std::mem::replace(&mut self.is_publishing, true)
         {
-            for run in runs.all.iter().filter(|run| run.is_listed()) {
-                run.publish_listing(self);
+            for run in self.all.iter().filter(|run| run.is_listed()) {
+                run.publish_listing(handle);
             }
         }
     }
 
     /// Call this for each event about an app. Its endpoint may look the same for another process.
-    pub(in crate::agent) fn review_runs(&self, member: &Name, app: &Arc<str>) {
-        let runs = &mut *self.runs();
-        let of_app = (runs.all.of_member(member)).filter(|run| run.endpoint.app == *app);
+    pub(super) fn review_app(&mut self, member: &Name, app: &Arc<str>, handle: &Handle) {
+        let of_app = (self.all.of_member(member)).filter(|run| run.endpoint.app == *app);
         for key in Vec::from_iter(of_app.map(Run::key)) {
-            match runs.all.get(&key) {
-                Some(run) if run.vanished.is_none() => runs.observe(run.endpoint.clone(), self),
-                _ => runs.end_if_explained(&key, self),
+            match self.all.get(&key) {
+                Some(run) if run.vanished.is_none() => self.observe(run.endpoint.clone(), handle),
+                _ => self.end_if_explained(&key, handle),
             }
         }
     }
 
     /// The endpoints that have not ended, of the services that a stream follows.
-    pub(crate) fn endpoint_runs(&self, types: &Types) -> Vec<EndpointRun> {
-        let runs = self.runs();
+    pub(super) fn describe(&self, types: &Types) -> Vec<EndpointRun> {
         let is_wanted = |run: &&Run| types.has_service(&run.endpoint.service.name);
-        runs.all
+        self.all
             .iter()
             .filter(is_wanted)
             .map(Run::describe)
             .collect()
     }
-}
 
-impl Runs {
     fn apply(&mut self, update: &ServiceUpdate, handle: &Handle) {
         let endpoints = update.listing.iter().flat_map(|listing| &listing.endpoints);
         let present = BTreeSet::from_iter(endpoints.clone().map(|one| (&one.member, &one.app)));

@@ -8,7 +8,8 @@ use muster_swim::Tags;
 use serde::{Deserialize, Serialize};
 
 use super::TagState;
-use crate::agent::state_file::{self, Found, Lasts, Location, boot_id};
+use crate::agent::state_file::{Found, Location, boot_id};
+use crate::atomic_file::{self, Lasts};
 use crate::settings::Settings;
 
 const NAME: &str = "tags";
@@ -74,7 +75,7 @@ impl File {
 
     pub(super) fn write(&self, state: &TagState) -> io::Result<()> {
         if !state.has_changes() {
-            return state_file::remove(&self.path);
+            return atomic_file::remove(&self.path);
         }
         let map = |tags: &Tags| {
             tags.iter()
@@ -88,6 +89,6 @@ impl File {
             configured: map(&state.configured),
             published: map(&state.published),
         })?;
-        state_file::replace(&self.path, &bytes, Lasts::UntilReboot)
+        atomic_file::replace(&self.path, &bytes, Lasts::UntilReboot)
     }
 }

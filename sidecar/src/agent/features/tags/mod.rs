@@ -6,8 +6,10 @@
 mod file;
 mod state;
 
+use std::cell::{RefCell, RefMut};
 use std::io;
 use std::path::PathBuf;
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,8 +23,8 @@ use smol::lock::Mutex;
 use self::file::File;
 pub(crate) use self::state::TagState;
 use crate::agent::blocking;
-use crate::agent::command::CommandError;
-use crate::agent::handle::{Feature, Handle};
+use crate::agent::command_error::CommandError;
+use crate::agent::handle::Handle;
 use crate::agent::state_file::Location;
 use crate::settings::Settings;
 
@@ -33,6 +35,13 @@ const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 const UPDATE_TIMEOUT: Duration = Duration::from_secs(1);
 
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Changes this member's tags, and keeps their file current.
+#[derive(Clone)]
+pub(crate) struct TagKeeper {
+    handle: Handle,
+    state: Rc<RefCell<TagStore>>,
+}
 
 #[derive(Default)]
 pub(crate) struct TagStore {
@@ -59,10 +68,6 @@ pub(crate) enum TagFailure {
 }
 
 type Answer = Sender<Result<(), TagFailure>>;
-
-impl Feature for TagStore {
-    fn deliver(&mut self, _: &Handle) {}
-}
 
 impl TagStore {
     /// Also returns the tags to start with. `previous` is from an earlier instance in this process.
@@ -91,48 +96,57 @@ impl TagStore {
     }
 }
 
-impl Handle {
-    /// Updates the file, so that a change that the settings have overridden cannot return.
-    pub(crate) async fn start_tags(&self, store: TagStore) {
-        *self.feature() = store;
-        self.update_tag_file();
-        self.tags_stored().await;
+impl TagKeeper {
+    pub(super) fn new(handle: Handle) -> TagKeeper {
+        TagKeeper {
+            handle,
+            state: Rc::default(),
+        }
     }
 
-    pub(crate) fn tags(&self) -> TagState {
+    fn state(&self) -> RefMut<'_, TagStore> {
+        self.state.borrow_mut()
+    }
+
+    /// Updates the file, so that a change that the settings have overridden cannot return.
+    pub(crate) async fn start(&self, store: TagStore) {
+        *self.state() = store;
+        self.update_file();
+        self.stored().await;
+    }
+
+    pub(crate) fn current(&self) -> TagState {
         TagState {
-            configured: self.feature::<TagStore>().configured.clone(),
-            published: self.read(|node| node.me().tags),
+            configured: self.state().configured.clone(),
+            published: self.handle.read(|node| node.me().tags),
         }
     }
 
     /// Call it after a reload has changed the node's tags.
-    pub(in crate::agent) fn configure_tags(&self, settings: &Settings) {
-        self.feature::<TagStore>().configured = settings.tags.clone();
-        self.update_tag_file();
+    pub(in crate::agent) fn configure(&self, settings: &Settings) {
+        self.state().configured = settings.tags.clone();
+        self.update_file();
     }
 
     /// Makes all of these changes, or none.
-    pub(crate) async fn change_tags(&self, changes: TagChanges) -> Result<(), TagFailure> {
-        let Some(file) = self.feature::<TagStore>().file.clone() else {
-            let change = self.run_in_loop(move |handle, now| {
+    pub(crate) async fn change(&self, changes: TagChanges) -> Result<(), TagFailure> {
+        let Some(file) = self.state().file.clone() else {
+            let keeper = self.clone();
+            let change = self.handle.run_in_loop(move |handle, now| {
                 handle.check_running()?;
-                let tags = handle.tags().with(&changes)?.published;
+                let tags = keeper.current().with(&changes)?.published;
                 handle.change(|node| node.set_tags(tags, now));
                 Ok(())
             });
             return Ok(change.await?);
         };
-        let (path, turn) = (
-            file.path.clone(),
-            Arc::clone(&self.feature::<TagStore>().turn),
-        );
+        let (path, turn) = (file.path.clone(), Arc::clone(&self.state().turn));
         let change = async {
             let turn = turn.lock_arc().await;
-            let (handle, (answer, answered)) = (self.clone(), bounded(1));
+            let (keeper, (answer, answered)) = (self.clone(), bounded(1));
             // A task of its own keeps the turn during the write, even if the client gives up.
-            let task = self.spawn(async move {
-                if let Err(failure) = handle.store_and_publish(&changes, file, &answer).await {
+            let task = self.handle.spawn(async move {
+                if let Err(failure) = keeper.store_and_publish(&changes, file, &answer).await {
                     let _ = answer.try_send(Err(failure));
                 }
                 drop(turn);
@@ -156,21 +170,21 @@ impl Handle {
         answer: &Answer,
     ) -> Result<(), TagFailure> {
         while !answer.is_closed() {
-            self.check_running()?;
-            let before = self.tags();
+            self.handle.check_running()?;
+            let before = self.current();
             let after = before.with(changes)?;
-            if after.is_same(&before) && !self.feature::<TagStore>().is_outdated {
+            if after.is_same(&before) && !self.state().is_outdated {
                 let _ = answer.try_send(Ok(()));
                 break;
             }
-            self.feature::<TagStore>().is_used = true;
+            self.state().is_used = true;
             let written = write(&file, after.clone()).await;
             written.map_err(|error| TagFailure::Storage(file.path.clone(), error))?;
-            let answer = answer.clone();
-            let published = self.run_in_loop(move |handle, now| {
+            let (keeper, answer) = (self.clone(), answer.clone());
+            let published = self.handle.run_in_loop(move |handle, now| {
                 // During the write, a reload may have changed the tags, or the client may have got
                 // the error that nothing was changed.
-                let is_valid = handle.check_running().is_ok() && handle.tags().is_same(&before);
+                let is_valid = handle.check_running().is_ok() && keeper.current().is_same(&before);
                 let is_published = is_valid && answer.try_send(Ok(())).is_ok();
                 if is_published {
                     handle.change(|node| node.set_tags(after.published, now));
@@ -180,39 +194,41 @@ impl Handle {
             if published.await == Ok(true) {
                 break;
             }
-            self.update_tag_file();
+            self.update_file();
         }
         Ok(())
     }
 
     /// Starts to bring the file in line with the tags. If that fails, a restart still merges the
     /// old file with the settings as a reload has.
-    fn update_tag_file(&self) {
-        let has_changes = self.tags().has_changes();
-        let mut store = self.feature::<TagStore>();
+    fn update_file(&self) {
+        let has_changes = self.current().has_changes();
+        let mut store = self.state();
         store.is_used |= has_changes;
         if let Some(file) = store.file.clone().filter(|_| store.is_used)
             && !std::mem::replace(&mut store.is_outdated, true)
-            && let Some(task) = self.spawn(self.clone().rewrite_tag_file(file))
+            && let Some(task) = self.handle.spawn(self.clone().rewrite_file(file))
         {
             task.detach();
         }
     }
 
     /// Waits until the file has the current tags, unless the disk fails or is too slow.
-    pub(crate) async fn tags_stored(&self) {
-        let stored = self.until(|_| (!self.feature::<TagStore>().is_outdated).then_some(()));
+    pub(crate) async fn stored(&self) {
+        let stored = self
+            .handle
+            .until(|_| (!self.state().is_outdated).then_some(()));
         or(stored, async { _ = Timer::after(UPDATE_TIMEOUT).await }).await;
     }
 
-    async fn rewrite_tag_file(self, file: File) {
-        let (turn, mut has_failed) = (Arc::clone(&self.feature::<TagStore>().turn), false);
+    async fn rewrite_file(self, file: File) {
+        let (turn, mut has_failed) = (Arc::clone(&self.state().turn), false);
         loop {
-            let (held, state) = (turn.lock().await, self.tags());
+            let (held, state) = (turn.lock().await, self.current());
             let written = write(&file, state.clone()).await;
             drop(held);
             match written {
-                Ok(()) if state.is_same(&self.tags()) => break,
+                Ok(()) if state.is_same(&self.current()) => break,
                 Ok(()) => continue,
                 Err(_) if std::mem::replace(&mut has_failed, true) => {}
                 Err(error) => {
@@ -220,12 +236,12 @@ impl Handle {
                 }
             }
             Timer::after(RETRY_INTERVAL).await;
-            if matches!(self.check_running(), Err(CommandError::Stopping)) {
+            if matches!(self.handle.check_running(), Err(CommandError::Stopping)) {
                 return;
             }
         }
-        self.feature::<TagStore>().is_outdated = false;
-        self.wake();
+        self.state().is_outdated = false;
+        self.handle.wake();
     }
 }
 

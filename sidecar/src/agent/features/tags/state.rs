@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use muster_client::shapes::TagChanges;
 use muster_swim::{TagError, Tags};
 
-use crate::agent::command::CommandError;
+use crate::agent::command_error::CommandError;
 
 /// A member's tags. Every difference between the two sets was made through the API.
 #[derive(Clone, Debug, Default)]

@@ -85,7 +85,8 @@ fn cleanup_removes_only_stale_temporary_files() {
     let folder = tempfile::tempdir().expect("a folder");
     let left = folder.path().join(".muster-keys-left");
     fs::write(&left, "a key").expect("it is ours");
-    let written = create_temp_file(folder.path()).expect("the folder is ours");
+    let written = locked_draft(&folder.path().join("keys")).expect("the folder is ours");
     remove_stale_files(&folder.path().join("keys"));
-    assert!(!left.exists() && written.path().exists());
+    assert!(!left.exists());
+    written.publish().expect("the draft is still there");
 }

@@ -24,7 +24,6 @@ use crate::api::error::{ApiError, Kind};
 pub(crate) struct HttpListener {
     pub(crate) inner: Async<ProcessLocal<TcpListener>>,
     addr: SocketAddr,
-    pub(crate) hosts: Vec<String>,
 }
 
 /// The TCP listeners of an agent.
@@ -57,17 +56,11 @@ impl HttpListener {
     }
 }
 
-/// Listens on `addr`. Requests must use an IP address, `localhost` or one of `hosts` as their host
-/// name.
-pub(crate) fn bind_http(addr: SocketAddr, hosts: &[String]) -> Result<HttpListener, HttpError> {
+pub(crate) fn bind_http(addr: SocketAddr) -> Result<HttpListener, HttpError> {
     let listener = ProcessLocal::open(|| TcpListener::bind(addr));
     let bound = listener.and_then(Async::new).and_then(|inner| {
         let addr = inner.get_ref().local_addr()?;
-        Ok(HttpListener {
-            inner,
-            addr,
-            hosts: hosts.to_vec(),
-        })
+        Ok(HttpListener { inner, addr })
     });
     bound.map_err(|error| HttpError { addr, error })
 }

@@ -5,11 +5,10 @@ use std::time::Instant;
 
 use muster_swim::{AppHealth, Node};
 
-use super::super::{Serving, Start};
+use super::super::{Services, Serving, Start};
 use super::file::Contents;
 use super::write::{Write, WriteError};
 use crate::access::{Requester, RightKind, Rights};
-use crate::agent::handle::Handle;
 use crate::service::{Check, ServiceSpec};
 
 const ENDED: &str = "it was ended through the socket";
@@ -41,30 +40,30 @@ impl Entry {
         }
     }
 
-    async fn restore(&mut self, handle: &Handle) {
+    async fn restore(&mut self, services: &Services) {
         let start = Start::Stored {
             is_draining: self.maintenance.is_some(),
         };
-        match handle.start_service(&self.spec, start).await {
+        match services.start_service(&self.spec, start).await {
             Ok(serving) => {
                 self.serving = Some(serving);
-                self.show_maintenance(handle);
+                self.show_maintenance(services);
             }
             Err(_) if std::mem::replace(&mut self.was_refused, true) => {}
             Err(error) => tracing::error!(app = self.spec.app, %error, "service-refused"),
         }
     }
 
-    fn show_maintenance(&self, handle: &Handle) {
-        handle.catalog().change_own_checks(|own| {
+    fn show_maintenance(&self, services: &Services) {
+        services.catalog().change_own_checks(|own| {
             if let Some(own) = own.services.get_mut(&self.spec.app) {
                 own.maintenance.clone_from(&self.maintenance);
             }
         });
     }
 
-    fn is_up(&self, handle: &Handle) -> bool {
-        self.serving.as_ref().is_some_and(|of| of.is_up(handle))
+    fn is_up(&self, services: &Services) -> bool {
+        self.serving.as_ref().is_some_and(|of| of.is_up(services))
     }
 
     fn has_failed_too_long(&mut self, fails: impl Fn(&str) -> bool, now: Instant) -> bool {
@@ -83,7 +82,7 @@ impl Entry {
 }
 
 impl Entries {
-    pub(super) fn new(handle: &Handle, contents: Contents) -> Entries {
+    pub(super) fn new(services: &Services, contents: Contents) -> Entries {
         let entry = |(spec, maintenance): (ServiceSpec, _)| {
             (spec.app.clone(), Entry::new(spec, maintenance, None))
         };
@@ -91,7 +90,7 @@ impl Entries {
             by_app: contents.services.into_iter().map(entry).collect(),
             maintenance: None,
         };
-        entries.set_maintenance(handle, contents.maintenance);
+        entries.set_maintenance(services, contents.maintenance);
         entries
     }
 
@@ -107,19 +106,19 @@ impl Entries {
     }
 
     /// Attaches the stored services, and removes those that are over. Returns whether any was.
-    pub(super) async fn review(&mut self, handle: &Handle) -> bool {
+    pub(super) async fn review(&mut self, services: &Services) -> bool {
         let mut over = Vec::new();
         for (app, entry) in &mut self.by_app {
-            if entry.serving.is_none() && handle.is_configured(app) {
+            if entry.serving.is_none() && services.is_configured(app) {
                 over.push((app.clone(), "a service file defines it"));
             } else if entry.serving.is_none() {
-                entry.restore(handle).await;
-            } else if handle.check_running().is_err() {
+                entry.restore(services).await;
+            } else if services.handle.check_running().is_err() {
                 continue;
-            } else if !entry.is_up(handle) {
+            } else if !entry.is_up(services) {
                 over.push((app.clone(), ENDED));
             } else if entry.has_failed_too_long(
-                |id| handle.read(|node| fails(node, app, id)),
+                |id| services.handle.read(|node| fails(node, app, id)),
                 Instant::now(),
             ) {
                 over.push((app.clone(), "DeregisterCriticalServiceAfter has passed"));
@@ -127,7 +126,7 @@ impl Entries {
         }
         for (app, reason) in &over {
             tracing::info!(app, reason, "service-deregistered");
-            self.remove(handle, app).await;
+            self.remove(services, app).await;
         }
         !over.is_empty()
     }
@@ -137,8 +136,8 @@ impl Entries {
     }
 
     /// Removes a service that a client of the socket has ended, unless it was registered again.
-    pub(super) fn forget_ended(&mut self, handle: &Handle, app: &str) {
-        let has_ended = |entry: &Entry| entry.serving.is_some() && !entry.is_up(handle);
+    pub(super) fn forget_ended(&mut self, services: &Services, app: &str) {
+        let has_ended = |entry: &Entry| entry.serving.is_some() && !entry.is_up(services);
         if self.by_app.get(app).is_some_and(has_ended) {
             tracing::info!(app, reason = ENDED, "service-deregistered");
             self.by_app.remove(app);
@@ -173,7 +172,11 @@ impl Entries {
             .cloned()
     }
 
-    pub(super) async fn apply(&mut self, handle: &Handle, write: Write) -> Result<(), WriteError> {
+    pub(super) async fn apply(
+        &mut self,
+        services: &Services,
+        write: Write,
+    ) -> Result<(), WriteError> {
         match write {
             Write::Register {
                 spec,
@@ -188,33 +191,33 @@ impl Entries {
                 spec.checks
                     .into_iter()
                     .try_for_each(|check| merged.set_check(check))?;
-                self.register(handle, merged).await?;
+                self.register(services, merged).await?;
             }
             Write::Deregister { app } => {
-                self.require_not_foreign(handle, &app)?;
-                self.remove(handle, &app).await;
+                self.require_not_foreign(services, &app)?;
+                self.remove(services, &app).await;
             }
             Write::RegisterCheck { app, check } => {
-                let mut spec = self.entry(handle, &app)?.spec.clone();
+                let mut spec = self.entry(services, &app)?.spec.clone();
                 let (id, heartbeat) = (check.id.clone(), check.ttl().and(check.initial));
                 spec.set_check(*check)?;
-                self.register(handle, spec).await?;
+                self.register(services, spec).await?;
                 if let Some(health) = heartbeat {
-                    handle
+                    services
                         .report_check(&app, Some(&id), (health, String::new()))
                         .await?;
                 }
             }
             Write::DeregisterCheck { id } => {
-                if let Some(mut spec) = self.with_check(handle, &id)?.cloned() {
+                if let Some(mut spec) = self.with_check(services, &id)?.cloned() {
                     spec.checks.retain(|check| check.id != id);
-                    self.register(handle, spec).await?;
+                    self.register(services, spec).await?;
                 }
             }
             Write::Heartbeat { id, finding } => {
                 let no_ttl = || WriteError::NoTtl(id.clone());
-                let app = &self.with_check(handle, &id)?.ok_or_else(no_ttl)?.app;
-                handle
+                let app = &self.with_check(services, &id)?.ok_or_else(no_ttl)?.app;
+                services
                     .report_check(app, Some(&id), finding)
                     .await
                     .map_err(|_| no_ttl())?;
@@ -223,33 +226,35 @@ impl Entries {
                 app: Some(app),
                 reason,
             } => {
-                let entry = self.entry(handle, &app)?;
+                let entry = self.entry(services, &app)?;
                 let is_on = reason.is_some();
-                handle
+                services
                     .change_service(move |node, now| node.drain_app(&app, is_on, now))
                     .await?;
                 entry.maintenance = reason;
-                entry.show_maintenance(handle);
+                entry.show_maintenance(services);
             }
-            Write::Maintenance { app: None, reason } => self.set_maintenance(handle, reason),
+            Write::Maintenance { app: None, reason } => self.set_maintenance(services, reason),
         }
         Ok(())
     }
 
-    fn set_maintenance(&mut self, handle: &Handle, reason: Option<String>) {
+    fn set_maintenance(&mut self, services: &Services, reason: Option<String>) {
         let is_on = reason.is_some();
-        handle.change_soon(move |node, now| node.set_maintenance(is_on, now));
-        handle
+        services
+            .handle
+            .change_soon(move |node, now| node.set_maintenance(is_on, now));
+        services
             .catalog()
             .change_own_checks(|own| own.maintenance.clone_from(&reason));
         self.maintenance = reason;
     }
 
-    async fn register(&mut self, handle: &Handle, spec: ServiceSpec) -> Result<(), WriteError> {
-        self.require_not_foreign(handle, &spec.app)?;
+    async fn register(&mut self, services: &Services, spec: ServiceSpec) -> Result<(), WriteError> {
+        self.require_not_foreign(services, &spec.app)?;
         for check in &spec.checks {
             if let Some(other) = self
-                .with_check(handle, &check.id)?
+                .with_check(services, &check.id)?
                 .filter(|of| of.app != spec.app)
             {
                 return Err(WriteError::CheckTaken(check.id.clone(), other.app.clone()));
@@ -260,43 +265,50 @@ impl Entries {
             serving: Some(serving),
             deadlines,
             ..
-        }) = self.by_app.get_mut(&spec.app).filter(|of| of.is_up(handle))
+        }) = self
+            .by_app
+            .get_mut(&spec.app)
+            .filter(|of| of.is_up(services))
         {
             if *known != spec {
-                handle.update_service(&spec, serving).await?;
+                services.update_service(&spec, serving).await?;
                 *known = spec;
             }
             // A program that has just restarted gets the whole time again.
             deadlines.clear();
         } else {
-            let serving = handle.start_service(&spec, Start::New).await?;
+            let serving = services.start_service(&spec, Start::New).await?;
             self.by_app
                 .insert(spec.app.clone(), Entry::new(spec, None, Some(serving)));
         }
         Ok(())
     }
 
-    async fn remove(&mut self, handle: &Handle, app: &str) {
+    async fn remove(&mut self, services: &Services, app: &str) {
         if let Some(serving) = self.by_app.remove(app).and_then(|entry| entry.serving) {
-            serving.end(handle).await;
+            serving.end(services).await;
         }
     }
 
-    fn entry(&mut self, handle: &Handle, app: &str) -> Result<&mut Entry, WriteError> {
-        self.require_not_foreign(handle, app)?;
+    fn entry(&mut self, services: &Services, app: &str) -> Result<&mut Entry, WriteError> {
+        self.require_not_foreign(services, app)?;
         self.by_app
             .get_mut(app)
             .ok_or_else(|| WriteError::UnknownService(app.to_owned()))
     }
 
     /// The service that has this check.
-    fn with_check(&self, handle: &Handle, id: &str) -> Result<Option<&ServiceSpec>, WriteError> {
+    fn with_check(
+        &self,
+        services: &Services,
+        id: &str,
+    ) -> Result<Option<&ServiceSpec>, WriteError> {
         let spec = self
             .by_app
             .values()
             .map(|of| &of.spec)
             .find(|spec| spec.check(id).is_some());
-        let all = handle.catalog().own_checks();
+        let all = services.catalog().own_checks();
         let any = || {
             all.services
                 .iter()
@@ -304,18 +316,20 @@ impl Entries {
                 .map(|(app, _)| app)
         };
         if let Some(app) = spec.map(|spec| &spec.app).or_else(any) {
-            self.require_not_foreign(handle, app)?;
+            self.require_not_foreign(services, app)?;
         }
         Ok(spec)
     }
 
-    fn require_not_foreign(&self, handle: &Handle, app: &str) -> Result<(), WriteError> {
-        let is_up = handle.read(|node| node.apps().get(app).is_some_and(|of| of.is_up()));
+    fn require_not_foreign(&self, services: &Services, app: &str) -> Result<(), WriteError> {
+        let is_up = services
+            .handle
+            .read(|node| node.apps().get(app).is_some_and(|of| of.is_up()));
         let is_own = self
             .by_app
             .get(app)
-            .is_some_and(|entry| entry.is_up(handle));
-        match !is_own && (is_up || handle.is_configured(app)) {
+            .is_some_and(|entry| entry.is_up(services));
+        match !is_own && (is_up || services.is_configured(app)) {
             true => Err(WriteError::NotOwned(app.to_owned())),
             false => Ok(()),
         }

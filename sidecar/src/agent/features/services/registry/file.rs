@@ -11,7 +11,8 @@ use serde_json::{Map, Value};
 use smol::lock::Mutex;
 
 use crate::agent::blocking;
-use crate::agent::state_file::{self, Found, Lasts, Location};
+use crate::agent::state_file::{Found, Location};
+use crate::atomic_file::{self, Lasts};
 use crate::service::{Check, Origin, ServiceSpec};
 
 const NAME: &str = "registrations";
@@ -91,7 +92,7 @@ impl File {
         if stored.as_ref() != Some(&contents) {
             *stored = None;
             let write = move || {
-                state_file::replace(&path, &encode(&contents)?, Lasts::Forever).map(|()| contents)
+                atomic_file::replace(&path, &encode(&contents)?, Lasts::Forever).map(|()| contents)
             };
             *stored = Some(blocking::run(write).await?);
         }
@@ -102,7 +103,7 @@ impl File {
 /// Keeps another user's file from being replaced by the next write. An error instead would let that
 /// user prevent the agent's start.
 fn move_aside(path: &Path, error: &dyn Error) {
-    let aside = state_file::with_suffix(path, "foreign");
+    let aside = atomic_file::with_suffix(path, "foreign");
     let path = fs::rename(path, &aside).map_or(path, |()| &aside).display();
     let advice = "restart the programs that register through Consul's API";
     tracing::error!(%path, %error, advice, "services-not-restored");

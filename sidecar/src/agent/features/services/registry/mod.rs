@@ -20,7 +20,6 @@ use self::file::{Contents, File};
 pub(crate) use self::write::{Write, WriteError};
 use super::{Detached, ServiceFailure, Services};
 use crate::access::CONSUL_HTTP;
-use crate::agent::handle::Handle;
 use crate::agent::state_file::Location;
 
 /// The interval of [`Entries::review`].
@@ -53,31 +52,33 @@ impl Saved {
 }
 
 impl Registry {
-    pub(super) fn start(handle: &Handle, saved: Saved) -> Rc<Registry> {
+    pub(super) fn start(services: &Services, saved: Saved) -> Rc<Registry> {
         let Saved { file, contents } = saved;
         let has_services = !contents.services.is_empty();
         let registry = Rc::new(Registry {
-            entries: Mutex::new(Entries::new(handle, contents)),
+            entries: Mutex::new(Entries::new(services, contents)),
             file,
             is_kept: Cell::new(false),
         });
         if has_services {
-            registry.start_keeping(handle);
+            registry.start_keeping(services);
         }
         registry
     }
 
-    fn start_keeping(self: &Rc<Registry>, handle: &Handle) {
+    fn start_keeping(self: &Rc<Registry>, services: &Services) {
         if !self.is_kept.replace(true)
-            && let Some(task) = handle.spawn(Rc::clone(self).keep(handle.clone()))
+            && let Some(task) = services
+                .handle
+                .spawn(Rc::clone(self).keep(services.clone()))
         {
             task.detach();
         }
     }
 
-    async fn keep(self: Rc<Registry>, handle: Handle) {
+    async fn keep(self: Rc<Registry>, services: Services) {
         loop {
-            let has_changed = self.entries.lock().await.review(&handle).await;
+            let has_changed = self.entries.lock().await.review(&services).await;
             // After a failed write, a restart would undo changes that are in effect.
             if (has_changed || self.file.has_failed())
                 && let Err(error) = self.store().await
@@ -95,10 +96,10 @@ impl Registry {
 
     pub(super) async fn forget_ended(
         &self,
-        handle: &Handle,
+        services: &Services,
         app: &str,
     ) -> Result<(), ServiceFailure> {
-        self.entries.lock().await.forget_ended(handle, app);
+        self.entries.lock().await.forget_ended(services, app);
         let stored = self.write_file().await;
         stored.map_err(|error| ServiceFailure::EndNotStored(self.file.path.clone(), error))
     }
@@ -106,18 +107,22 @@ impl Registry {
     /// For a client of the socket. It does nothing for an app that is not registered here.
     pub(super) async fn set_maintenance(
         self: Rc<Registry>,
-        handle: &Handle,
+        services: &Services,
         app: Option<String>,
         is_on: bool,
     ) -> Result<(), ServiceFailure> {
         let (own, write) = (
-            handle.clone(),
+            services.clone(),
             Write::Maintenance {
                 app,
                 reason: is_on.then(String::new),
             },
         );
-        let mut task = Detached(handle.spawn(async move { self.write(&own, write).await }));
+        let mut task = Detached(
+            services
+                .handle
+                .spawn(async move { self.write(&own, write).await }),
+        );
         if let Some(task) = &mut task.0
             && let Err(error @ WriteError::Storage(..)) = task.await
         {
@@ -127,27 +132,27 @@ impl Registry {
     }
 
     /// For a client of Consul's API.
-    async fn write_if_granted(&self, handle: &Handle, write: Write) -> Result<(), WriteError> {
+    async fn write_if_granted(&self, services: &Services, write: Write) -> Result<(), WriteError> {
         let missing = {
             let entries = self.entries.lock().await;
-            entries.missing_right(&write, &handle.rules().get().lists.rights)
+            entries.missing_right(&write, &services.rules.get().lists.rights)
         };
         if let Some(name) = missing {
             let right = format!("service:{name}");
             tracing::warn!(right, user = CONSUL_HTTP, "right-refused");
             return Err(WriteError::NoRight(right));
         }
-        self.write(handle, write).await
+        self.write(services, write).await
     }
 
-    async fn write(&self, handle: &Handle, write: Write) -> Result<(), WriteError> {
+    async fn write(&self, services: &Services, write: Write) -> Result<(), WriteError> {
         if let Write::Register { spec, .. } = &write {
-            handle.admit(&spec.checks, None).await?;
+            services.admit(&spec.checks, None).await?;
         } else if let Write::RegisterCheck { check, .. } = &write {
-            handle.admit(std::slice::from_ref(check), None).await?;
+            services.admit(std::slice::from_ref(check), None).await?;
         }
         let is_heartbeat = matches!(write, Write::Heartbeat { .. });
-        self.entries.lock().await.apply(handle, write).await?;
+        self.entries.lock().await.apply(services, write).await?;
         if is_heartbeat {
             Ok(())
         } else {
@@ -166,17 +171,17 @@ impl Registry {
     }
 }
 
-impl Handle {
+impl Services {
     /// Lets another thread change the registry. A change finishes even if its client disconnects.
     pub(crate) fn accept_writes(&self) -> Sender<WriteRequest> {
         let (sender, requests) = bounded::<WriteRequest>(1);
-        let (handle, registry) = (self.clone(), self.feature::<Services>().registry.clone());
+        let (services, registry) = (self.clone(), self.state().registry.clone());
         let serve = async move {
             let (registry, turns) = (registry?, Arc::new(Semaphore::new(WAITING)));
             while let Ok((write, answer)) = requests.recv().await {
-                registry.start_keeping(&handle);
+                registry.start_keeping(&services);
                 let (own, registry, turn) = (
-                    handle.clone(),
+                    services.clone(),
                     Rc::clone(&registry),
                     turns.try_acquire_arc(),
                 );
@@ -187,12 +192,12 @@ impl Handle {
                     };
                     let _ = answer.try_send(result);
                 };
-                handle.spawn(work)?.detach();
+                services.handle.spawn(work)?.detach();
                 smol::future::yield_now().await;
             }
             Some(())
         };
-        if let Some(task) = self.spawn(serve) {
+        if let Some(task) = self.handle.spawn(serve) {
             task.detach();
         }
         sender
