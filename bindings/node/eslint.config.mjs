@@ -5,7 +5,6 @@ const sources = ["bindings/node/src/**/*.ts"];
 const scripts = [
   "bindings/node/**/*.mjs",
   "tests/bench/node/*.mjs",
-  "tests/compat/*.mjs",
   "tests/conformance/drivers/*.mjs",
   "tests/lib/node/*.mjs",
   "tests/system/chaos/workloads/*.mjs",

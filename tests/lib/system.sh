@@ -5,7 +5,7 @@ readonly SERVER_PACKAGES=(ip:iproute2 curl:curl prometheus:prometheus haproxy:ha
 readonly FFI_PACKAGES=(g++:g++ pkg-config:pkg-config cmake:cmake curl:curl nm:binutils)
 readonly BINDINGS_PACKAGES=(redis-server:redis-server pg_ctlcluster:postgresql curl:curl jq:jq ip:iproute2 nsenter:util-linux)
 readonly DEPLOY_PYTHON=(schemathesis==4.32.5 kubernetes-validate==1.37.0 PyYAML==6.0.4)
-readonly LINT_PYTHON=(mypy==2.4.1 pyright==1.1.414 ruff==0.17.8 griffelib==2.4.1)
+readonly LINT_PYTHON=(mypy==2.4.1 pyright==1.1.414 ruff==0.17.8 "${PYTEST[0]}")
 readonly TEST_PYTHON=("${PYTEST[@]}" "celery[redis]==5.7.0" psycopg==3.3.11 gunicorn==27.0.1 uvicorn==0.58.0 starlette==1.11.2
     mypy==2.4.1)
 
@@ -15,7 +15,7 @@ readonly SYSTEM_STEPS=(
     "slow:the agent's tests that take long"
     "doctests:the examples in Rust's doc comments"
     "model:every execution of the models of the leases, if they have changed"
-    "promises:backward compatibility with earlier releases"
+    "promises:the examples and names in the previous release's user docs, with today's build"
     "servers:the agent with nginx, HAProxy, Prometheus, Redis and Helm, with full disks, and with generated requests"
     "registration:py-consul registers a service, and the checks of a caller on another host stay restricted"
     "cluster:clusters of up to thirty real agents in network namespaces"
@@ -57,7 +57,8 @@ lint_dependencies() {
 
 lint_python() {
     "$MUSTER_PYTHON/ruff" check --no-cache && env --chdir tests/docs python3 -B -m unittest --quiet benchmarks.test_tables &&
-        "$MUSTER_PYTHON/mypy" --strict --cache-dir "$TARGET/mypy" tests/lib/testbed tests/lib/{supervise,edited_targets}.py &&
+        "$MUSTER_PYTHON/mypy" --strict --cache-dir "$TARGET/mypy" tests/lib/testbed tests/lib/{supervise,edited_targets}.py \
+            tests/compat/{promised,arm64.py,readers/compare.py} tests/lines &&
         (cd bindings/python && "$MUSTER_PYTHON/mypy" && "$MUSTER_PYTHON/pyright" --pythonpath "$MUSTER_PYTHON/python")
 }
 
@@ -89,8 +90,9 @@ step_doctests() {
 needs_model() { need_packages spin:spin gcc:gcc; }
 step_model() { tests/model/run --if-changed; }
 
-needs_promises() { need_go && need_node_client && need_python lint "${LINT_PYTHON[@]}"; }
-step_promises() { "$MUSTER_PYTHON/python" tests/compat/promises "$MUSTER_BIN"; }
+source tests/compat/promises.sh
+needs_promises() { need_packages curl:curl jq:jq && need_go && need_node_client && need_python test "${TEST_PYTHON[@]}"; }
+step_promises() { check_promises; }
 
 needs_servers() { need_root && need_packages "${SERVER_PACKAGES[@]}" && need_helm && need_python deploy "${DEPLOY_PYTHON[@]}"; }
 step_servers() { run_each test_generated_requests test_with_servers; }

@@ -56,6 +56,11 @@ fn sources() -> PathBuf {
     fs::canonicalize("tests/programs/c").expect("tests run in their crate's directory")
 }
 
+/// An example or a README. With `MUSTER_ROOT`, the step `promises` selects the previous release's.
+fn documented(path: &str) -> PathBuf {
+    PathBuf::from(env::var_os("MUSTER_ROOT").unwrap_or_else(|| "..".into())).join(path)
+}
+
 fn pkg_config(arguments: &[&str]) -> Vec<String> {
     let mut command = Command::new("pkg-config");
     command.env("PKG_CONFIG_PATH", prefix().join("lib/pkgconfig"));
@@ -249,7 +254,7 @@ fn run_with_restarts(source: &str) {
 
 #[test]
 fn the_c_examples_join_watch_and_leave() {
-    let examples = Path::new("../bindings/c/examples");
+    let examples = documented("bindings/c/examples");
     let folder = TestDir::new();
     let (variant, first) = (usual_variant(), Agent::start(&folder, "n1"));
     let second = Agent::start_with(&folder, "n2", &["--expect=2"]);
@@ -289,7 +294,7 @@ fn the_c_examples_join_watch_and_leave() {
 fn the_c_example_reports_a_killed_peer() {
     let folder = TestDir::new();
     let (variant, agent) = (usual_variant(), Agent::start(&folder, "n1"));
-    let source = Path::new("../bindings/c/examples/peers.c");
+    let source = &documented("bindings/c/examples/peers.c");
     let program = build(source, variant, folder.path());
     let start = |app: &str| {
         let mut command = command(&program, variant);
@@ -312,7 +317,7 @@ fn the_c_example_calls_all_members() {
     let folder = TestDir::new();
     let (variant, agent) = (usual_variant(), Agent::start(&folder, "n1"));
     let program = build(
-        Path::new("../bindings/c/examples/call.c"),
+        &documented("bindings/c/examples/call.c"),
         variant,
         folder.path(),
     );
@@ -332,7 +337,7 @@ fn the_c_example_takes_over_a_ledger() {
     client
         .write_ledger("web", b"jobs 4711\0", 2, None)
         .expect("a single member needs no copies");
-    let source = Path::new("../bindings/c/examples/takeover.c");
+    let source = &documented("bindings/c/examples/takeover.c");
     let program = build(source, variant, folder.path());
     let mut command = command(&program, variant);
     let printed = stdout(command.args(["n1", "web"]).arg(&agent.socket));
@@ -345,7 +350,7 @@ fn the_c_example_takes_over_a_ledger() {
 fn the_c_example_holds_a_lock_until_it_is_revoked() {
     let folder = TestDir::new();
     let (variant, agent) = (usual_variant(), Agent::start(&folder, "n1"));
-    let source = Path::new("../bindings/c/examples/lock.c");
+    let source = &documented("bindings/c/examples/lock.c");
     let program = build(source, variant, folder.path());
     let mut command = command(&program, variant);
     let holder = command.arg("a").arg(&agent.socket).stdout(Stdio::piped());
@@ -368,7 +373,7 @@ fn the_c_example_holds_a_lock_until_it_is_revoked() {
 fn the_c_example_shares_its_shards_and_leaves() {
     let folder = TestDir::new();
     let (variant, agent) = (usual_variant(), Agent::start(&folder, "n1"));
-    let source = Path::new("../bindings/c/examples/shard.c");
+    let source = &documented("bindings/c/examples/shard.c");
     let program = build(source, variant, folder.path());
     let start = || {
         let mut command = command(&program, variant);
@@ -404,7 +409,8 @@ fn the_c_example_shares_its_shards_and_leaves() {
 
 #[test]
 fn the_readme_programs_are_short_and_work_despite_signals() {
-    let blocks = include_str!("../../README.md").split("```c\n").skip(1);
+    let readme = fs::read_to_string(documented("ffi/README.md")).expect("there is a README");
+    let blocks = readme.split("```c\n").skip(1);
     let mut blocks = blocks.filter_map(|rest| rest.split("```").next());
     let folder = TestDir::new();
     let agent = Agent::start(&folder, "n1");

@@ -1,3 +1,0 @@
-module names
-
-go 1.23
