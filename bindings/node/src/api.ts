@@ -302,8 +302,8 @@ export interface Downgrade {
   /** Whether the version is kept from rising. */
   held: boolean;
   /**
-   * The members that are dead or have left, sorted. Their data directories keep their format until
-   * they rejoin with this release.
+   * The members that are dead or have left, and are not retired, sorted. Their data directories
+   * keep their format until they rejoin with this release.
    */
   absent: Array<string>;
 }

@@ -240,7 +240,7 @@ pub struct Downgrade {
     pub cluster_version: u8,
     /// Whether the version is kept from rising.
     pub held: bool,
-    /// The members that are dead or have left, sorted. Their data directories keep their format
-    /// until they rejoin with this release.
+    /// The members that are dead or have left, and are not retired, sorted. Their data directories
+    /// keep their format until they rejoin with this release.
     pub absent: Vec<String>,
 }

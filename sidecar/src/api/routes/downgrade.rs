@@ -12,7 +12,6 @@ use super::handler::{Handler, Result, empty, json, unknown_parameter};
 use super::waiting::timeout;
 use crate::api::body::ResponseBody;
 use crate::api::error::{ApiError, Kind};
-use crate::shapes;
 
 /// The default time to wait for the members' confirmations.
 const CONFIRMATION: Duration = Duration::from_secs(30);
@@ -90,8 +89,9 @@ impl Handler {
 fn absent(node: &Node) -> Vec<String> {
     let mut names: Vec<String> = node
         .members_not_alive()
-        .filter(|of| matches!(of.state, State::Dead | State::Left) && !shapes::is_removed(of, node))
-        .map(|of| of.name.to_string())
+        .filter(|member| matches!(member.state, State::Dead | State::Left))
+        .filter(|member| !node.is_retired(member.name.as_str()))
+        .map(|member| member.name.to_string())
         .collect();
     names.sort_unstable();
     names

@@ -70,6 +70,19 @@ impl Node {
         })
     }
 
+    /// Whether a member has died or left, and is not expected back.
+    ///
+    /// ```
+    /// # use muster_swim::doctest::*;
+    /// # let (node, _) = founder()?;
+    /// assert!(!node.is_retired("anna"));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn is_retired(&self, name: &str) -> bool {
+        let member = self.membership.table().get(name);
+        member.is_some_and(|member| self.replica.is_retired(&member.statement.record))
+    }
+
     /// Whether a member runs, or last ran, with [`ephemeral`](crate::ProtocolSettings::ephemeral).
     ///
     /// ```
