@@ -195,7 +195,7 @@ pub(crate) static TABLE: &[Setting] = &[
         form: Form::Choice,
         allowed: Allowed::Words("send, accept or refuse"),
         take: |s, text| put(&mut s.plaintext, values::plaintext(text).map(Some)),
-        show: |_| "refuse".to_owned(),
+        show: |_| "unset, which acts as refuse".to_owned(),
     },
     Setting {
         name: "data_dir",

@@ -112,5 +112,9 @@ fn the_only_seed_rejoins_after_a_reinstallation_although_its_link_comes_up_late(
     cluster.wait_all_agree();
     assert_eq!(cluster.lineages(), before);
     let log = cluster.host(1).log_text();
-    assert!(!log.contains("coordinator-changed member=n1"), "{log}");
+    let (_, reinstalled) = log.rsplit_once("agent-started").expect("it has started");
+    assert!(
+        !reinstalled.contains("coordinator-changed member=n1"),
+        "{log}"
+    );
 }

@@ -130,6 +130,13 @@ impl World {
         World::with(100, config, PersistentState::never_votes())
     }
 
+    /// Like [`World::new`], but `n0` needs no admission, so it may change keys.
+    pub(crate) fn without_verdicts() -> World {
+        let mut config = Config::local();
+        config.parts.verdicts = false;
+        World::with(100, config, PersistentState::never_votes())
+    }
+
     /// Like [`World::new`], but `n0` is a voter and has become the coordinator.
     pub(crate) fn deciding(capacity: usize) -> World {
         World::deciding_with(capacity, Config::local())
@@ -223,13 +230,9 @@ impl World {
     pub(crate) fn add_peer(&self, tags: &[(&str, &str)]) {
         let now = self.handle.clock().now();
         let number = self.net.borrow().peers.len() + 1;
-        let peer = node(
-            number,
-            tags,
-            Config::local(),
-            PersistentState::never_votes(),
-            now,
-        );
+        let mut config = Config::local();
+        config.parts = self.handle.read(|node| node.config().parts.clone());
+        let peer = node(number, tags, config, PersistentState::never_votes(), now);
         self.net.borrow_mut().peers.push(peer);
         self.call(number, |node, now| {
             node.join(&[addr(0).to_string()], now)

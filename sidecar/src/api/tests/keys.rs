@@ -9,7 +9,7 @@ use crate::shapes::Keys;
 
 /// Two members that have these keys, but do not encrypt yet.
 fn world(keys: &[u8]) -> World {
-    let world = World::new(100);
+    let world = World::without_verdicts();
     world.add_peer(&[]);
     for number in 0..=1 {
         world.set_keys(number, keys, Plaintext::Send);
@@ -100,7 +100,7 @@ fn a_key_is_added_used_and_retired_at_all_members_and_never_shown() {
 
 #[test]
 fn a_member_without_the_key_is_named() {
-    let world = World::new(100);
+    let world = World::without_verdicts();
     world.add_peer(&[]);
     world.set_keys(0, &[1, 2], Plaintext::Send);
     world.run(async |_| {

@@ -173,6 +173,25 @@ fn try_locks() {
     });
 }
 
+fn try_keys() {
+    let world = World::without_verdicts();
+    world.add_peer(&[]);
+    let path = &world.path;
+    world.run(async |_| {
+        world.set_keys(0, &[1], Plaintext::Send);
+        world.set_keys(1, &[1], Plaintext::Send);
+        let text = key(2).reveal();
+        ask(path, "POST", "/v1/keys", "", text.as_bytes()).await;
+        get(path, "/v1/keys").await;
+        let primary = format!("/v1/keys/{}/primary", key(2).id());
+        ask(path, "PUT", &primary, "", b"").await;
+        let spread = format!("/v1/keys/{}", key(2).id());
+        ask(path, "PUT", &spread, "", b"").await;
+        let old = format!("/v1/keys/{}", key(1).id());
+        ask(path, "DELETE", &old, "", b"").await;
+    });
+}
+
 /// Exercises the shard routes on a member that is its own coordinator.
 fn try_shards() {
     let world = World::deciding(10);
@@ -241,6 +260,7 @@ fn every_operation_answers_as_described() {
     try_downgrade();
     try_shards();
     try_services();
+    try_keys();
     let world = World::new(100);
     world.add_peer(&[("zone", "east")]);
     let path = &world.path;
@@ -304,17 +324,6 @@ fn every_operation_answers_as_described() {
             // Reading an event validates it.
             stream.next().await.expect("an event");
         }
-        world.set_keys(0, &[1], Plaintext::Send);
-        world.set_keys(1, &[1], Plaintext::Send);
-        let text = key(2).reveal();
-        ask(path, "POST", "/v1/keys", "", text.as_bytes()).await;
-        get(path, "/v1/keys").await;
-        let primary = format!("/v1/keys/{}/primary", key(2).id());
-        ask(path, "PUT", &primary, "", b"").await;
-        let spread = format!("/v1/keys/{}", key(2).id());
-        ask(path, "PUT", &spread, "", b"").await;
-        let old = format!("/v1/keys/{}", key(1).id());
-        ask(path, "DELETE", &old, "", b"").await;
         let seeds = format!(r#"{{"seeds":["{}"]}}"#, addr(1));
         ask(path, "POST", "/v1/join", JSON, seeds.as_bytes()).await;
         let removed = ask(path, "DELETE", "/v1/members/n1", "", b"");
