@@ -209,10 +209,14 @@ impl Layers {
 
 /// Whether a seed appears to be on another host, judging by its address alone.
 fn is_elsewhere(seed: &str) -> bool {
-    let host = seed.rsplit_once(':').map_or(seed, |(host, _)| host);
-    let host = host.trim_start_matches('[').trim_end_matches(']');
+    let host = host_of(seed);
     let address = host.parse::<IpAddr>();
     address.map_or(host != "localhost", |address| !address.is_loopback())
+}
+
+fn host_of(seed: &str) -> &str {
+    let host = seed.rsplit_once(':').map_or(seed, |(host, _)| host);
+    host.trim_start_matches('[').trim_end_matches(']')
 }
 
 impl LogFormat {
@@ -455,6 +459,21 @@ fn merge(layers: Layers, problems: &mut Vec<Problem>) -> Settings {
                  join. Give all members the same --key-file (create one with `muster keys \
                  generate`), or pass --plaintext send if you trust everyone who can reach the port",
                 settings.shown_bind()
+            ),
+        });
+    }
+    // A host name may still lead to loopback, so that only causes a warning.
+    let is_remote = |seed: &&String| is_elsewhere(seed) && host_of(seed).parse::<IpAddr>().is_ok();
+    if !origins.contains_key("bind")
+        && !origins.contains_key("advertise")
+        && let Some(given) = origins.get("join")
+        && let Some(seed) = settings.seeds.iter().find(is_remote)
+    {
+        problems.push(Problem::Other {
+            place: given.place.clone(),
+            text: format!(
+                "join lists {seed}, but without bind the agent listens only on loopback, which \
+                 other hosts cannot reach; pass --bind 0.0.0.0"
             ),
         });
     }

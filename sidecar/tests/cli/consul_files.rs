@@ -97,6 +97,7 @@ fn a_listener_does_not_serve_what_consuls_settings_withhold() {
         (only_passing, &[http], false),
         (acl, &[http], true),
         (acl, &[dns], true),
+        (acl, &["--http=127.0.0.1"], true),
         (acl, &[], false),
         (&acl.replace("deny", "allow"), &[dns, http], false),
         (blocked, &[http], true),

@@ -366,7 +366,7 @@ fn a_directory_of_consul_keeps_its_texts_and_its_ignored_settings_are_explained(
     );
     let logged = agent.running.log();
     assert!(
-        logged.contains("answers: dns_config.only_passing (set dns_only_passing"),
+        logged.contains("answers: dns_config.only_passing (dns_only_passing decides"),
         "{logged}"
     );
     assert!(!logged.contains("translate_wan_addrs ("), "{logged}");

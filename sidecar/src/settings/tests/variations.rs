@@ -90,12 +90,14 @@ fn only_the_first_seeds_are_tried() {
 }
 
 #[test]
-fn joining_other_hosts_from_loopback_warns() {
+fn joining_other_hosts_from_loopback_is_refused_or_warns() {
     let warns = |flags: &[&str]| {
         let doubts = load(flags, &[]).expect("valid settings").doubts();
         doubts.iter().any(|doubt| doubt.contains("--bind 0.0.0.0"))
     };
-    assert!(warns(&["--join", "db1"]) && warns(&["--join", "localhost,10.0.0.2:1"]));
+    let error = load(&["--join", "localhost,10.0.0.2:1"], &[]).expect_err("it cannot be reached");
+    assert!(error.to_string().contains("--bind 0.0.0.0"), "{error}");
+    assert!(warns(&["--join", "db1"]) && warns(&["--join", "10.0.0.2", "--bind", "127.0.0.1"]));
     assert!(!warns(&["--join", "localhost:1,127.0.0.1:2,[::1]:3"]));
     let open = ["--bind", "0.0.0.0", "--plaintext", "send"];
     assert!(!warns(&[&["--join", "db1"], &open[..]].concat()));

@@ -31,8 +31,8 @@ impl Demand {
                  dns_only_passing to true, or to false if that is intended"
                     .to_owned()
             }
-            Kind::Tokens if has_dns || has_http => format!(
-                "Consul denies requests without a token, but Muster has no ACLs, so dns and \
+            Kind::Tokens if has_dns || has_http || settings.http.is_some() => format!(
+                "Consul denies requests without a token, but Muster has no ACLs, so dns, http and \
                  consul_http would answer everyone; if that is intended, {MOVE}"
             ),
             Kind::BlockedRoutes if has_http => format!(

@@ -10,7 +10,7 @@ const NO_TLS: &str = "Muster serves Consul's API without TLS";
 /// The keys, and the advice. A key within a block follows that after a dot.
 #[rustfmt::skip]
 const KEYS: [(&str, &str); 17] = [
-    ("dns_config.only_passing", "set dns_only_passing, or DNS also lists endpoints that warn"),
+    ("dns_config.only_passing", "dns_only_passing decides that instead"),
     ("dns_config.service_ttl dns_config.node_ttl dns_config.soa", "set dns_ttl"),
     ("dns_config.a_record_limit dns_config.udp_answer_limit", "an answer has all records that fit"),
     ("domain", "set dns_domain"),
