@@ -23,21 +23,21 @@ pub(crate) use apps::status_and_signal;
 pub(crate) use apps::{app, apps_of, ending, health, signal_name};
 pub(crate) use conflict::{CONFLICT_ADVICE, describe_conflict};
 pub(crate) use events::event;
-pub(crate) use events::{EventReport, app_down_details, event_about, with_cause};
+pub(crate) use events::{app_down_details, event_about, with_cause};
 pub(crate) use keys::keys;
 pub(crate) use lock_entries::{lock_action, lock_run, run_decision};
-pub(crate) use locks::{DRAINED, INELIGIBLE, annotate_lock_line, lock_reports, lock_waiters};
+pub(crate) use locks::{DRAINED, INELIGIBLE, annotate_lock_line, lock_waiters, locks};
 pub(crate) use locks::{lock, lock_event, lock_line};
+pub(crate) use muster_client::shapes::Loss;
 pub(crate) use muster_client::shapes::{
     App, Apps, Attach, AttachedLine, CallSummary, Called, Case, Contact, Coordinator, Cursor,
     Details, EVENT_TYPES, Ended, Event, Evidence, Grounds, HEALTHS, Health, Hearing, Join, Key,
-    KeyMember, Keys, LeftLedger, LeftLedgers, Link, Lock, LockHolder, LockLine, Member, Members,
-    Neighbour, Offered, PastLock, Probe, Problem, RESET, Recover, Removed, Reset, Ring, Rings,
-    STATES, Seed, SignalWord, Suspicion, Testimony, Word, WrittenLedger,
+    KeyMember, Keys, LeftLedger, LeftLedgers, Link, Lock, LockHolder, LockLine, Locks, Member,
+    Members, Neighbour, Offered, PastLock, Probe, Problem, RESET, Recover, Removed, Reset, Ring,
+    Rings, STATES, Seed, SignalWord, Suspicion, Testimony, Word, WrittenLedger,
 };
 #[cfg(test)]
 pub(crate) use muster_client::shapes::{ENDINGS, KEY_STATES, PLAINTEXTS};
-pub(crate) use muster_client::shapes::{Loss, MemberReport};
 pub(crate) use muster_swim::{Dropped, Stats};
 pub(crate) use rtt::rtt;
 pub(crate) use services::{endpoint, endpoint_health};
@@ -50,10 +50,7 @@ use crate::clock::Clock;
 /// The response of `GET /v1/status`, with the core's type for the counters.
 pub(crate) type Status = muster_client::shapes::Status<Stats>;
 
-/// A [`Status`] with the fields that were added after release 0.2.
-pub(crate) type StatusReport = muster_client::shapes::StatusReport<Stats>;
-
-/// Converts an entry of the member table.
+/// Converts an entry of the member table, which does not have its packet loss.
 pub(crate) fn member(info: &MemberInfo, clock: &Clock) -> Member {
     Member {
         name: info.name.to_string(),
@@ -74,6 +71,7 @@ pub(crate) fn member(info: &MemberInfo, clock: &Clock) -> Member {
         voter: info.voter,
         is_self: info.is_self,
         rtt_us: info.rtt.map(micros),
+        loss: None,
     }
 }
 

@@ -11,9 +11,8 @@ use crate::operations;
 use crate::operations::ledgers::LedgerOf;
 use crate::shapes::{
     Apps, Coordinator, Ended, Evidence, Failover, Failure, History, Keys, Ledger, LeftLedgers,
-    Lock, LockReport, LockReports, LockWaiters, Locks, Member, MemberReport, MemberReports,
-    Members, OpenProblems, Reloaded, Removed, Rings, Rtt, Service, Services, ShardGroups,
-    ShardTable, Status, StatusReport, TagChanges, WrittenLedger,
+    Lock, LockWaiters, Locks, Member, Members, OpenProblems, Reloaded, Removed, Rings, Rtt,
+    Service, Services, ShardGroups, ShardTable, Status, TagChanges, WrittenLedger,
 };
 
 /// Each row defines a method of [`Client`] and one of [`AsyncClient`]. It has the documentation, an
@@ -72,10 +71,6 @@ methods! {
     [r#"let status = client.status()"#, r#"println!("{} in {}", status.name, status.cluster);"#]
     fn status() -> Status { operations::status() }
 
-    /// Returns the agent's status, including the cluster's fault tolerance.
-    [r#"let report = client.status_report()"#, r#"println!("{:?}", report.fault_tolerance);"#]
-    fn status_report() -> StatusReport { operations::status_report() }
-
     /// Returns the agent's version, even if this crate cannot parse the rest of its status.
     [r#"let version = client.version()"#]
     fn version() -> String { operations::version() }
@@ -95,16 +90,6 @@ methods! {
     /// Looks up a member by name.
     [r#"let member = client.member("n3")"#, r#"println!("n3 is {}", member.state);"#]
     fn member(name: &str) -> Member { operations::member(name) }
-
-    /// Like `member`, with the member's packet loss.
-    [r#"let report = client.member_report("n3")"#, r#"println!("{:?}", report.loss);"#]
-    fn member_report(name: &str) -> MemberReport { operations::member_report(name) }
-
-    /// Like `members`, with the packet loss of each member.
-    [r#"let all = client.member_reports(&[])"#, r#"println!("{:?}", all.members[0].loss);"#]
-    fn member_reports(filter: &[(&str, &str)]) -> MemberReports as client {
-        operations::member_reports(&query(filter), client.timeout())
-    }
 
     /// Looks up a member, waiting until the agent knows this incarnation of it or a later one. Pass
     /// the result of `set_tag` or `remove_tag` to read that change on any agent.
@@ -278,25 +263,17 @@ methods! {
     ]
     fn locks() -> Locks { operations::locks() }
 
-    /// Returns a lock's current and earlier holders.
+    /// Returns a lock's current and earlier holders, and the failures that those have reported.
     [r#"let lock = client.held_lock("broker")"#, r#"println!("{} {}", lock.state, lock.value);"#]
     fn held_lock(name: &str) -> Lock { operations::held_lock(name) }
 
-    /// Like `held_lock`, with the failures that the earlier holders have reported.
-    [r#"let report = client.lock_report("broker")"#, r#"println!("{:?}", report.failures);"#]
-    fn lock_report(name: &str) -> LockReport { operations::lock_report(name) }
-
-    /// Like `locks`, with the time until which each is paused.
-    [r#"let all = client.lock_reports()"#, r#"println!("{:?}", all.locks[0].paused_until);"#]
-    fn lock_reports() -> LockReports { operations::lock_reports() }
-
     /// Keeps failed checks and watchdogs from stopping any holder of a lock, for this time.
     [r#"client.pause_lock("broker", std::time::Duration::from_secs(3600))"#]
-    fn pause_lock(name: &str, time: Duration) -> LockReport { operations::pause_lock(name, time) }
+    fn pause_lock(name: &str, time: Duration) -> Lock { operations::pause_lock(name, time) }
 
     /// Ends such a pause.
     [r#"client.unpause_lock("broker")"#]
-    fn unpause_lock(name: &str) -> LockReport { operations::unpause_lock(name) }
+    fn unpause_lock(name: &str) -> Lock { operations::unpause_lock(name) }
 
     /// Like `fail_lock`, for a failure that has `lasted` this long and may still pass. If the
     /// failover is deferred, nothing is recorded: keep the lock, and ask again in a second.
@@ -336,10 +313,6 @@ methods! {
     /// waiter acquires it when the holder releases it or the lease expires.
     [r#"client.revoke_lock("broker", None)"#]
     fn revoke_lock(name: &str, token: Option<u64>) -> () { operations::revoke_lock(name, token) }
-
-    /// An alias of `revoke_lock`. It does not acquire the lock: `acquire` does that.
-    [r#"client.take_lock("broker", None)"#]
-    fn take_lock(name: &str, token: Option<u64>) -> () { operations::revoke_lock(name, token) }
 
     /// Lists what is wrong now.
     [r#"let open = client.problems()"#, r#"println!("{}", open.headline);"#]

@@ -52,25 +52,23 @@ pub use agreed::{
 };
 pub use apps::{App, Apps, Attach, AttachedLine, ENDINGS, Ended, HEALTHS, Health, SignalWord};
 #[doc(hidden)]
-pub use apps::{LAST_SIGNAL, ResumableAppLine, SIGNALS};
+pub use apps::{LAST_SIGNAL, SIGNALS};
 #[doc(hidden)]
-pub use calls::{AnswerLine, AnswerReceipt, InboxLine};
+pub use calls::{AnswerLine, AnswerReceipt};
 pub use calls::{CallSummary, Called, Offered};
 pub use counters::Counters;
-pub use endpoint_events::{ENDPOINT_EVENT_TYPES, EndpointEvent, EndpointRun, ResetReport};
+pub use endpoint_events::{ENDPOINT_EVENT_TYPES, EndpointEvent, EndpointRun};
 pub use events::{Cursor, CursorError, Details, EVENT_TYPES, Event, Grounds, RESET, Reset};
 #[doc(hidden)]
 pub use failures::{FailedShard, FailedShards};
-pub use failures::{FailingShard, Failure, LockFailure, LockReport, LockReports};
+pub use failures::{FailingShard, Failure, LockFailure};
 pub use history::{History, HistoryGap, HistoryRecord, Incident, MemberPeriod, SummaryPart};
 pub use keys::{KEY_STATES, Key, KeyMember, Keys, PLAINTEXTS};
 pub use ledgers::{Ledger, LeftLedger, LeftLedgers, WrittenLedger};
-#[doc(hidden)]
-pub use locks::ResumableLockLine;
 pub use locks::{
     Failover, Lock, LockAction, LockHolder, LockLine, LockWaiter, LockWaiters, Locks, PastLock,
 };
-pub use loss::{Loss, MemberReport, MemberReports};
+pub use loss::Loss;
 pub use problems::{OpenProblem, OpenProblems};
 pub use rtt::{MemberRtt, Rtt, ZoneRtt};
 pub use runs::LockRun;
@@ -164,6 +162,10 @@ pub struct Member {
     pub is_self: bool,
     /// The smoothed round-trip time in microseconds, or `None` if it has not been measured yet.
     pub rtt_us: Option<u64>,
+    /// Present while the member loses far more packets than its peers. It is then `degraded`,
+    /// unless it is in a worse state. A change of the figure alone causes no event.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub loss: Option<Loss>,
 }
 
 /// A list of members, sorted by name.
@@ -187,7 +189,6 @@ pub struct Members {
     #[cfg_attr(feature = "schema", schemars(transform = schema::cursor))]
     pub cursor: String,
     /// The members that match the filters.
-    #[cfg_attr(feature = "schema", schemars(with = "Vec<MemberReport>"))]
     pub members: Vec<Member>,
 }
 
@@ -302,31 +303,8 @@ pub struct Status<S = Counters> {
     pub seeds: Vec<Seed>,
     /// Counters since the agent started. They never decrease.
     pub stats: S,
-}
-
-/// The status of an agent, and a summary of its cluster.
-///
-/// A [`Status`] with the fields that were added after release 0.2. They are separate because
-/// programs may construct a `Status` or match all its fields.
-///
-/// ```no_run
-/// # let client = muster_client::Client::find(None)?;
-/// let report = client.status_report()?;
-/// println!("{}: {:?}", report.status.name, report.fault_tolerance);
-/// # Ok::<(), muster_client::Error>(())
-/// ```
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[cfg_attr(feature = "schema", schemars(rename = "Status"))]
-#[non_exhaustive]
-pub struct StatusReport<S = Counters> {
-    /// The fields of release 0.2.
-    #[serde(flatten)]
-    pub status: Status<S>,
     /// How many more voters may fail before the quorum is lost. A voter that is suspected or
     /// stopped, or whose votes do not arrive, counts as failed.
-    ///
-    /// Absent before release 0.3.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fault_tolerance: Option<u64>,
     /// Present and true while this member's endpoints are unlisted by `muster drain`.
@@ -345,8 +323,6 @@ pub struct StatusReport<S = Counters> {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub consul_http: Option<SocketAddr>,
     /// The longest silence of a host that has no lasting effect, in milliseconds.
-    ///
-    /// Absent before release 0.4.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outage_tolerance_ms: Option<u64>,
     /// The `lease` setting: the longest lease of the coordinator, in milliseconds.
@@ -355,8 +331,6 @@ pub struct StatusReport<S = Counters> {
     /// The values of `outage_tolerance`, `termination_grace` and `lease` that are in effect, in
     /// milliseconds. Each is the highest among the members. Since release 0.8, it also has this
     /// member's `stall_timeout` and `suspicion`, which a higher tolerance raises.
-    ///
-    /// Absent before release 0.5.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub timing_ms: BTreeMap<String, u64>,
     /// Where those values differ from this member's settings, and why. The texts are for humans.
@@ -364,18 +338,12 @@ pub struct StatusReport<S = Counters> {
     pub timing_differences: Vec<String>,
     /// The longest lease of a lock or shard that may be outstanding, in milliseconds. A recovery
     /// waits this long before it grants one.
-    ///
-    /// Absent before release 0.5.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub longest_lease_ms: Option<u64>,
     /// The open requests of local programs for locks, shards, apps and inboxes.
-    ///
-    /// Absent before release 0.4.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sessions: Option<u64>,
     /// The class of access of the client that sent `GET /v1/status`: `read`, `app` or `admin`.
-    ///
-    /// Absent before release 0.4.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub access: Option<String>,
     /// Present and true if `read_users` or `read_groups` limits read access to the socket.
@@ -410,36 +378,6 @@ pub struct StatusReport<S = Counters> {
     /// Present and true while this member hears the others, but none of them reaches it at `addr`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub address_unreachable: bool,
-}
-
-impl<S> From<Status<S>> for StatusReport<S> {
-    fn from(status: Status<S>) -> StatusReport<S> {
-        StatusReport {
-            status,
-            fault_tolerance: None,
-            draining: false,
-            draining_locks: false,
-            http: None,
-            dns: None,
-            consul_http: None,
-            outage_tolerance_ms: None,
-            lease_ms: None,
-            timing_ms: BTreeMap::new(),
-            timing_differences: Vec::new(),
-            longest_lease_ms: None,
-            sessions: None,
-            access: None,
-            read_restricted: false,
-            conflict_addr: None,
-            keys_kept_for: Vec::new(),
-            tolerance_warnings: Vec::new(),
-            removed: Vec::new(),
-            cluster_version: None,
-            downgrade_held: false,
-            slow_save_ms: None,
-            address_unreachable: false,
-        }
-    }
 }
 
 /// A seed and its state.

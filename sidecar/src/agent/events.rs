@@ -10,7 +10,7 @@ use muster_client::shapes::{EndpointEvent, ShardEvent};
 
 use self::block::Block;
 pub(crate) use self::filter::Types;
-use crate::shapes::{Cursor, Event, EventReport, Loss, Word};
+use crate::shapes::{Cursor, Event, Word};
 
 /// The limit on the size of the stored events, regardless of the capacity. With the default
 /// capacity, only events that hardly compress reach it.
@@ -93,17 +93,6 @@ impl EventLog {
     pub(crate) fn publish(&mut self, mut event: Event) -> &Event {
         event.cursor = self.advance();
         self.store(&event.kind, frame(&event.cursor, &event.kind, &event));
-        self.last.insert(event)
-    }
-
-    /// Like [`EventLog::publish`], for an event about a member that may lose packets.
-    pub(crate) fn publish_with_loss(&mut self, mut event: Event, loss: Option<Loss>) -> &Event {
-        let Some(loss) = loss else {
-            return self.publish(event);
-        };
-        event.cursor = self.advance();
-        let report = EventReport::new(&event, loss);
-        self.store(&event.kind, frame(&event.cursor, &event.kind, &report));
         self.last.insert(event)
     }
 

@@ -55,10 +55,10 @@ impl Publisher {
                 shown.member.since = time;
             }
             history.observe(&event, &shown);
-            let loss = handle.read(|node| shapes::loss(&event.member, node));
-            let loss_percent = loss.as_ref().map(|loss| loss.percent);
+            shown.member.loss = handle.read(|node| shapes::loss(&event.member, node));
+            let loss_percent = shown.member.loss.as_ref().map(|loss| loss.percent);
             let mut log = handle.log().borrow_mut();
-            let event = log.publish_with_loss(shown, loss);
+            let event = log.publish(shown);
             if self.log_limit.allow(event, now) {
                 report::event_with_loss(event, loss_percent);
             }

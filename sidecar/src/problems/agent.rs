@@ -7,7 +7,7 @@ use super::STORE_USED;
 use super::problem;
 use crate::catalog::StoreUser;
 use crate::history::{Millis, Sentence, duration};
-use crate::shapes::{CONFLICT_ADVICE, StatusReport, describe_conflict};
+use crate::shapes::{CONFLICT_ADVICE, Status, describe_conflict};
 
 /// An agent whose seeds have failed for this long is not merely the first to start.
 const JOIN_MS: u64 = 60_000;
@@ -27,8 +27,7 @@ fn plain(what: &str, text: String, advice: &str) -> OpenProblem {
 }
 
 /// `member, quorum held, 4 of 7 known members alive`.
-pub(crate) fn describe_membership(report: &StatusReport) -> String {
-    let status = &report.status;
+pub(crate) fn describe_membership(status: &Status) -> String {
     let known: u64 = status.members.values().sum();
     let alive = status.members.get("alive").copied().unwrap_or_default();
     let awaited = status.awaits.as_ref().map(|of| format!("; waits {of}"));
@@ -41,10 +40,9 @@ pub(crate) fn describe_membership(report: &StatusReport) -> String {
 }
 
 /// `unready` is why `/readyz` fails.
-pub(crate) fn of_agent(report: &StatusReport, unready: Option<&str>) -> Vec<OpenProblem> {
-    let status = &report.status;
-    let mut all = Vec::from_iter(of_membership(report, unready));
-    if report.address_unreachable {
+pub(crate) fn of_agent(status: &Status, unready: Option<&str>) -> Vec<OpenProblem> {
+    let mut all = Vec::from_iter(of_membership(status, unready));
+    if status.address_unreachable {
         let text = format!(
             "this member hears the others, but none of them reaches it at {}, the address that it \
              advertises",
@@ -54,7 +52,7 @@ pub(crate) fn of_agent(report: &StatusReport, unready: Option<&str>) -> Vec<Open
                       `advertise` to the host's address. Otherwise open the port in the firewall";
         all.push(plain("address-unreachable", text, advice));
     }
-    if let Some(conflict) = describe_conflict(report) {
+    if let Some(conflict) = describe_conflict(status) {
         all.push(plain("conflict", conflict, CONFLICT_ADVICE));
     }
     if status.memory_failed {
@@ -64,7 +62,7 @@ pub(crate) fn of_agent(report: &StatusReport, unready: Option<&str>) -> Vec<Open
             text.to_owned(),
             "free disk space, or repair the disk",
         ));
-    } else if let Some(save) = report.slow_save_ms {
+    } else if let Some(save) = status.slow_save_ms {
         all.push(plain(
             "storage-slow",
             describe_slow_disk(save),
@@ -72,7 +70,7 @@ pub(crate) fn of_agent(report: &StatusReport, unready: Option<&str>) -> Vec<Open
         ));
     }
     let full = status.voters.len().saturating_sub(1) as u64 / 2;
-    if let Some(now) = report
+    if let Some(now) = status
         .fault_tolerance
         .filter(|now| status.quorum == "held" && *now < full)
     {
@@ -173,8 +171,8 @@ pub(crate) fn of_store_user((id, user): (String, StoreUser)) -> OpenProblem {
     problem
 }
 
-fn of_membership(report: &StatusReport, unready: Option<&str>) -> Option<OpenProblem> {
-    let (status, found) = (&report.status, describe_membership(report));
+fn of_membership(status: &Status, unready: Option<&str>) -> Option<OpenProblem> {
+    let found = describe_membership(status);
     if status.lifecycle == "removed" {
         let advice =
             "stop the other member with this name, or restart this agent with another --name";

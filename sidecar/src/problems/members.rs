@@ -9,7 +9,7 @@ use muster_client::shapes::OpenProblem;
 
 use super::{MEMBERS, problem};
 use crate::history::{Millis, Sentence, duration, parse_time};
-use crate::shapes::{Loss, MemberReport};
+use crate::shapes::{Loss, Member};
 
 /// The most members that a summary describes.
 const DESCRIBED: usize = 4;
@@ -19,7 +19,7 @@ const RECOVERED: u8 = 10;
 
 /// A member that may have a problem. It has not left, and is not retired.
 pub(crate) struct TroubledMember {
-    pub(crate) report: MemberReport,
+    pub(crate) member: Member,
     /// It was removed, and awaits readmission.
     pub(crate) is_rejoining: bool,
 }
@@ -66,34 +66,32 @@ pub(crate) fn of_members(troubled: &[TroubledMember], now: Millis) -> Vec<OpenPr
         let own = troubled
             .iter()
             .filter(|member| member.trouble() == Some(trouble));
-        let mut own: Vec<&MemberReport> = own.map(|member| &member.report).collect();
+        let mut own: Vec<&Member> = own.map(|troubled| &troubled.member).collect();
         // Only the first ones are named, and old news must not hide the latest.
-        own.sort_by_cached_key(|report| {
-            let member = &report.member;
+        own.sort_by_cached_key(|member| {
             // An agent dates the deaths before its start alike, but has the view of each verdict.
             let verdict = (trouble == Trouble::Dead).then_some(member.view);
             Reverse((verdict, parse_time(&member.since)))
         });
         let advice = advice(trouble, own.first()?);
         let mut sentence = Sentence::default();
-        for (at, report) in own.iter().take(DESCRIBED).enumerate() {
+        for (at, member) in own.iter().take(DESCRIBED).enumerate() {
             sentence
                 .text(if at > 0 { ", " } else { "" })
-                .name("member", Some(&report.member.name))
-                .text(format!(" at {} ", report.member.addr))
-                .text(describe(trouble, report, now));
+                .name("member", Some(&member.name))
+                .text(format!(" at {} ", member.addr))
+                .text(describe(trouble, member, now));
         }
         if own.len() > DESCRIBED {
             sentence.text(format!(", and {} more", own.len() - DESCRIBED));
         }
         let what = format!("members-{}", trouble.as_str());
         let mut problem = problem(&what, None, sentence, advice);
-        let members = || own.iter().map(|report| &report.member);
-        let names = members().map(|member| member.name.clone());
+        let names = own.iter().map(|member| member.name.clone());
         problem.members = names.take(MEMBERS).collect();
         problem.count = own.len() as u64;
         // For a member in another state, `since` is not the start of this problem.
-        let dated = members().filter(|member| member.state == trouble.as_str());
+        let dated = own.iter().filter(|member| member.state == trouble.as_str());
         problem.since = dated.map(|member| member.since.clone()).min();
         Some(problem)
     };
@@ -109,33 +107,33 @@ pub(crate) fn of_members(troubled: &[TroubledMember], now: Millis) -> Vec<OpenPr
 impl TroubledMember {
     /// A half-broken host passes through all states, and must have a problem in each.
     fn trouble(&self) -> Option<Trouble> {
-        match &*self.report.member.state {
+        match &*self.member.state {
             "dead" => Some(Trouble::Dead),
             "unreachable" => Some(Trouble::Unreachable),
             _ if self.is_rejoining => Some(Trouble::Rejoining),
             "degraded" => Some(Trouble::Degraded),
-            _ => self.report.loss.as_ref().map(|_| Trouble::Degraded),
+            _ => self.member.loss.as_ref().map(|_| Trouble::Degraded),
         }
     }
 }
 
-fn describe(trouble: Trouble, report: &MemberReport, now: Millis) -> String {
+fn describe(trouble: Trouble, member: &Member, now: Millis) -> String {
     let state = match trouble {
         Trouble::Rejoining => "was declared dead, and awaits readmission".to_owned(),
         Trouble::Dead | Trouble::Unreachable | Trouble::Degraded => {
-            let since = parse_time(&report.member.since).unwrap_or(now);
+            let since = parse_time(&member.since).unwrap_or(now);
             let time = duration(now.saturating_sub(since));
             format!("has been {} for {time}", trouble.as_str())
         }
     };
-    match &report.loss {
+    match &member.loss {
         Some(loss) if trouble == Trouble::Degraded => describe_loss(loss),
         Some(loss) => format!("{}, {state}", describe_loss(loss)),
         None => state,
     }
 }
 
-fn advice(trouble: Trouble, first: &MemberReport) -> String {
+fn advice(trouble: Trouble, first: &Member) -> String {
     let action = match trouble {
         Trouble::Rejoining => {
             "it is readmitted once it has been reachable for 5 s, or for up to 5 minutes after \
@@ -148,5 +146,5 @@ fn advice(trouble: Trouble, first: &MemberReport) -> String {
         }
     };
     let action = first.loss.as_ref().map_or(action, loss_advice);
-    format!("`muster explain {}` shows why; {action}", first.member.name)
+    format!("`muster explain {}` shows why; {action}", first.name)
 }

@@ -1,7 +1,7 @@
 use serde_json::{Value, json};
 
 use super::*;
-use crate::shapes::StatusReport;
+use crate::shapes::Status;
 
 fn found(changes: &Value, unready: Option<&str>) -> OpenProblems {
     let mut status = json!({"name":"n1","addr":"127.0.0.1:7946","instance":17,"incarnation":2,"cluster":"dev",
@@ -11,7 +11,7 @@ fn found(changes: &Value, unready: Option<&str>) -> OpenProblems {
     for (key, value) in changes.as_object().into_iter().flatten() {
         status[key] = value.clone();
     }
-    let status: StatusReport = serde_json::from_value(status).expect("a status");
+    let status: Status = serde_json::from_value(status).expect("a status");
     list(of_agent(&status, unready), true)
 }
 
@@ -68,7 +68,7 @@ fn troubled(number: usize, state: &str, loss_percent: Option<u8>) -> TroubledMem
         "state": state, "verdict": null, "view": 5, "since": "1970-01-01T00:00:05.000Z", "zone": null,
         "tags": {}, "voter": true, "self": false, "rtt_us": null, "loss": loss});
     TroubledMember {
-        report: serde_json::from_value(fields).expect("a member"),
+        member: serde_json::from_value(fields).expect("a member"),
         is_rejoining: false,
     }
 }
@@ -108,7 +108,7 @@ fn a_half_broken_member_has_one_problem_in_every_state_and_its_peers_have_none()
 #[test]
 fn the_latest_death_is_named_before_earlier_ones() {
     let mut members = Vec::from_iter((0..200).map(|number| troubled(number, "dead", None)));
-    members[150].report.member.view += 1;
+    members[150].member.view += 1;
     let problem = &of_members(&members, 12_000)[0];
     assert!(problem.summary.starts_with("n150 at "), "{problem:?}");
     assert_eq!(problem.members[0], "n150");

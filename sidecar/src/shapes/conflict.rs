@@ -1,6 +1,6 @@
 //! The one report of a conflict, for the log, `status`, `doctor` and `join`.
 
-use super::StatusReport;
+use super::Status;
 
 /// How to end a conflict.
 pub(crate) const CONFLICT_ADVICE: &str = "to keep both clusters, restart each agent that has a host \
@@ -8,13 +8,13 @@ pub(crate) const CONFLICT_ADVICE: &str = "to keep both clusters, restart each ag
     other now has; to unite them, stop the members of one, move their data directories away, and \
     start them with seeds of the other";
 
-pub(crate) fn describe_conflict(report: &StatusReport) -> Option<String> {
-    let id = report.status.conflict.as_ref()?;
-    let at = report
+pub(crate) fn describe_conflict(status: &Status) -> Option<String> {
+    let id = status.conflict.as_ref()?;
+    let at = status
         .conflict_addr
         .as_ref()
         .map(|addr| format!(" at {addr}"));
-    let origin = match report.status.lineage.as_ref() == Some(id) {
+    let origin = match status.lineage.as_ref() == Some(id) {
         true => ", also this one's: one of them was started from copies of the other's disks",
         false => "",
     };

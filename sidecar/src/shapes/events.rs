@@ -4,40 +4,9 @@ use muster_swim::{
     AppDownCause, DeadCause, EventKind, Evidence, Finding, Name, Node, ProbeFailure, RemovedCause,
     UnreachableCause,
 };
-use serde::Serialize;
 
-use super::{App, Details, Event, Grounds, Loss, MemberReport, Word, apps, member, rfc3339};
+use super::{App, Details, Event, Grounds, Word, apps, member, rfc3339};
 use crate::clock::Clock;
-
-/// An [`Event`] whose member has the fields of a [`MemberReport`].
-#[derive(Serialize)]
-pub(crate) struct EventReport<'a> {
-    cursor: &'a str,
-    time: &'a str,
-    #[serde(rename = "type")]
-    kind: &'a str,
-    view: u64,
-    epoch: u64,
-    member: MemberReport,
-    #[serde(flatten)]
-    details: &'a Details,
-}
-
-impl EventReport<'_> {
-    pub(crate) fn new(event: &Event, loss: Loss) -> EventReport<'_> {
-        let mut member = MemberReport::from(event.member.clone());
-        member.loss = Some(loss);
-        EventReport {
-            cursor: &event.cursor,
-            time: &event.time,
-            kind: &event.kind,
-            view: event.view,
-            epoch: event.epoch,
-            member,
-            details: &event.details,
-        }
-    }
-}
 
 /// Converts an event. The cursor stays empty until the event is published.
 pub(crate) fn event(event: &muster_swim::Event, clock: &Clock) -> Event {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use muster_client::shapes::{Failure, LockFailure, LockReport, LockWaiter, LockWaiters};
+use muster_client::shapes::{Failure, LockFailure, LockWaiter, LockWaiters};
 use muster_swim::{
     LockChange, LockEnding, LockError, LockInfo, LockSuccession, LockUpdate, LostCause, Node,
     PastHolder, Time, WaiterStanding,
@@ -110,20 +110,21 @@ pub(crate) fn lock(info: &LockInfo, clock: &Clock) -> Lock {
         waiting: info.waiting as u64,
         past: info.past.iter().map(past).collect(),
         known_since: ago(millis(info.known_for)),
+        ..Lock::default()
     }
 }
 
 /// Converts locks, with their pauses and with what ended their earlier holders.
-pub(crate) fn lock_reports(all: &[LockInfo], node: &Node, clock: &Clock) -> Vec<LockReport> {
+pub(crate) fn locks(all: &[LockInfo], node: &Node, clock: &Clock) -> Vec<Lock> {
     let now = clock.now();
     let paused = node.paused_locks(now);
-    let report = |info: &LockInfo| {
-        let mut report = lock_report(info, node, clock);
+    let convert = |info: &LockInfo| {
+        let mut lock = lock_with_endings(info, node, clock);
         let found = paused.binary_search_by(|(name, _)| name.cmp(&info.name));
-        report.paused_until = found.ok().map(|at| rfc3339(clock.wall(now + paused[at].1)));
-        report
+        lock.paused_until = found.ok().map(|at| rfc3339(clock.wall(now + paused[at].1)));
+        lock
     };
-    all.iter().map(report).collect()
+    all.iter().map(convert).collect()
 }
 
 pub(crate) fn lock_waiters(succession: &LockSuccession) -> LockWaiters {
@@ -169,10 +170,9 @@ fn explain_standing(standing: &WaiterStanding) -> Option<(&'static str, String)>
     })
 }
 
-fn lock_report(info: &LockInfo, node: &Node, clock: &Clock) -> LockReport {
-    let mut report = LockReport::default();
-    report.lock = lock(info, clock);
-    for (past, shown) in info.past.iter().zip(&mut report.lock.past) {
+fn lock_with_endings(info: &LockInfo, node: &Node, clock: &Clock) -> Lock {
+    let mut lock = lock(info, clock);
+    for (past, shown) in info.past.iter().zip(&mut lock.past) {
         let Some(ending) = node.lock_ending(past.token) else {
             continue;
         };
@@ -180,10 +180,10 @@ fn lock_report(info: &LockInfo, node: &Node, clock: &Clock) -> LockReport {
         if let LockEnding::Failed(reported) = ending {
             let mut entry = LockFailure::default();
             (entry.token, entry.failure) = (past.token.0, failure(reported));
-            report.failures.push(entry);
+            lock.failures.push(entry);
         }
     }
-    report
+    lock
 }
 
 pub(super) fn failure(failure: &muster_swim::Failure) -> Failure {

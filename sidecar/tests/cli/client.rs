@@ -156,8 +156,8 @@ fn the_status_report_has_the_fault_tolerance() {
     let agent = Agent::start(&dir, "n1");
     let client = client(&agent);
     client.coordinator(Some(TIMEOUT)).expect("it is elected");
-    let report = client.status_report().expect("the status");
-    assert_eq!(report.status.name, "n1");
+    let report = client.status().expect("the status");
+    assert_eq!(report.name, "n1");
     assert_eq!(report.fault_tolerance, Some(0));
     assert!(stdout(&mut agent.ask(&["status"])).contains("0 voters may fail"));
     let json = stdout(&mut agent.ask(&["status", "--output", "json"]));

@@ -56,12 +56,7 @@ fn each_command_is_answered_after_its_effect_and_the_end_of_input_cleans_up() {
 fn parallel_clusters_are_separate_and_ready_with_their_voters() {
     let dir = TestDir::new();
     let clusters = ["auto", "1"].map(|voters| start(&dir, &["-n3", "--", "--voters", voters]));
-    let status = |dev| {
-        Client::at(first_socket(dev))
-            .status_report()
-            .expect("it answers")
-            .status
-    };
+    let status = |dev| Client::at(first_socket(dev)).status().expect("it answers");
     let [first, second] = clusters.each_ref().map(status);
     assert_eq!([first.voters.len(), second.voters.len()], [3, 1]);
     assert_ne!(first.cluster, second.cluster);

@@ -206,7 +206,7 @@ fn a_panic_under_a_lock_is_a_failure_unless_one_was_reported() {
         });
         drop(work.join());
         let _next = client.acquire(&WantedLock::new(name)).unwrap();
-        let failures = client.lock_report(name).unwrap().failures;
+        let failures = client.held_lock(name).unwrap().failures;
         assert_eq!(failures.first().map(|of| &*of.failure.detail), wanted);
     }
 }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use rustix::event::PollFlags;
 
-use super::{AppLine, Attaching, Phase, Shared, app_id, next_line};
+use super::{Attaching, Phase, Shared, app_id, next_line};
 use crate::client::Client;
 use crate::error::Error;
 use crate::events::Events;
@@ -14,7 +14,7 @@ use crate::http::Request;
 use crate::http::uri::query;
 use crate::lines::Lines;
 use crate::operations::{self, Operation};
-use crate::shapes::App;
+use crate::shapes::{App, AttachedLine};
 use crate::transport::apps;
 use crate::transport::pending::Exchange;
 use crate::transport::waiting::{finish_unless, wait};
@@ -46,7 +46,7 @@ struct Legacy {
 }
 
 impl Keeper {
-    pub(super) fn run(mut self, mut lines: Lines<AppLine>, mut first: AppLine) {
+    pub(super) fn run(mut self, mut lines: Lines<AttachedLine>, mut first: AttachedLine) {
         let end = loop {
             match self.follow(&mut lines, first) {
                 Ok(app) => break Phase::Ended(app),
@@ -66,10 +66,14 @@ impl Keeper {
     }
 
     /// Reads the lines of one attachment until the app or the connection ends.
-    fn follow(&mut self, lines: &mut Lines<AppLine>, first: AppLine) -> Result<App, Error> {
+    fn follow(
+        &mut self,
+        lines: &mut Lines<AttachedLine>,
+        first: AttachedLine,
+    ) -> Result<App, Error> {
         let mut legacy = first.resume.is_none().then(|| Legacy {
-            member: first.line.member.clone(),
-            name: first.line.name.clone(),
+            member: first.member.clone(),
+            name: first.name.clone(),
             instance: None,
             health_events: None,
         });
@@ -77,12 +81,12 @@ impl Keeper {
         let mut found: Option<(u64, App)> = None;
         loop {
             while let Some(line) = next {
-                if line.line.app.state == "down" {
-                    return Ok(line.line.app);
+                if line.app.state == "down" {
+                    return Ok(line.app);
                 }
                 self.shared.update(|status| status.note(&line));
                 self.resume = line.resume.unwrap_or_else(|| "new".to_owned());
-                self.app = line.line.app;
+                self.app = line.app;
                 next = next_line(lines)?;
             }
             if let Some(legacy) = &mut legacy {
@@ -124,7 +128,7 @@ impl Keeper {
         (app.attachment == self.app.attachment).then_some((member.instance, app))
     }
 
-    fn reattach(&self) -> Result<(Lines<AppLine>, AppLine), Error> {
+    fn reattach(&self) -> Result<(Lines<AttachedLine>, AttachedLine), Error> {
         let since = Instant::now();
         self.shared.update(|status| {
             status.was_interrupted = true;
@@ -163,13 +167,13 @@ impl Keeper {
         }
     }
 
-    fn restore_health_if_legacy(&self, first: &AppLine) {
+    fn restore_health_if_legacy(&self, first: &AttachedLine) {
         let is_restored =
-            (&first.line.app.health, &first.line.app.note) == (&self.app.health, &self.app.note);
+            (&first.app.health, &first.app.note) == (&self.app.health, &self.app.note);
         if let (None, false, Some(health)) = (&first.resume, is_restored, &self.app.health) {
             let note = self.app.note.as_deref().unwrap_or_default();
             // If the agent is gone again, reading the lines shows that.
-            let _ = self.ask(&operations::report_app(&first.line.name, health, note));
+            let _ = self.ask(&operations::report_app(&first.name, health, note));
         }
     }
 

@@ -19,7 +19,7 @@ use crate::error::Error;
 use crate::http::Request;
 use crate::lines::{Lines, LinesRequest};
 use crate::operations::{self, Operation};
-use crate::shapes::{App, Ended, Registration, ResumableAppLine as AppLine};
+use crate::shapes::{App, AttachedLine, Ended, Registration};
 use crate::transport::apps::{self, AttachedApp};
 use crate::transport::cancel::Canceller;
 use crate::transport::waiting::{Pollable, Readiness, finish, run_for};
@@ -150,9 +150,9 @@ enum Phase {
 }
 
 impl Status {
-    fn note(&mut self, line: &AppLine) {
+    fn note(&mut self, line: &AttachedLine) {
         self.phase = Phase::Attached;
-        self.attachment = line.line.app.attachment;
+        self.attachment = line.app.attachment;
         self.is_ledger_closed = line.ledger_closed;
         self.is_legacy = line.resume.is_none();
     }
@@ -225,7 +225,7 @@ impl Attached {
     pub(crate) fn start(
         client: &Client,
         request: &Request<'_>,
-        (lines, first): (Lines<AppLine>, AppLine),
+        (lines, first): (Lines<AttachedLine>, AttachedLine),
     ) -> Result<Attached, Error> {
         let system = |error: io::Error| Error::System {
             what: "start the thread that keeps an app attached",
@@ -241,7 +241,7 @@ impl Attached {
             stop: bell().map_err(system)?,
             canceller: lines.lines.canceller(),
         });
-        let name = first.line.name.clone();
+        let name = first.name.clone();
         let keeper = Keeper {
             client: Client::at(client.socket()),
             request: request.to_static(),
@@ -435,8 +435,8 @@ impl Pollable for Changing<'_> {
 
 /// The request that attaches an app, until its first line has arrived.
 pub(crate) struct Attaching<'a> {
-    opening: LinesRequest<'a, AppLine>,
-    lines: Option<Lines<AppLine>>,
+    opening: LinesRequest<'a, AttachedLine>,
+    lines: Option<Lines<AttachedLine>>,
     /// Until then, the name may still belong to a handle that this request has superseded.
     retries_until: Option<Instant>,
     /// Whether the request has a port, which an older agent would silently ignore.
@@ -477,7 +477,7 @@ impl<'a> Attaching<'a> {
 }
 
 impl Pollable for Attaching<'_> {
-    type Output = (Lines<AppLine>, AppLine);
+    type Output = (Lines<AttachedLine>, AttachedLine);
 
     fn advance(&mut self) -> Result<Option<Self::Output>, Error> {
         if self.lines.is_none() {
@@ -511,11 +511,11 @@ impl Pollable for Attaching<'_> {
     }
 }
 
-fn app_id(lines: &Lines<AppLine>) -> Option<String> {
+fn app_id(lines: &Lines<AttachedLine>) -> Option<String> {
     lines.lines.header("muster-app-id").map(str::to_owned)
 }
 
 /// Returns the next line if one is ready. Fails if the response has ended.
-fn next_line(lines: &mut Lines<AppLine>) -> Result<Option<AppLine>, Error> {
+fn next_line(lines: &mut Lines<AttachedLine>) -> Result<Option<AttachedLine>, Error> {
     lines.expect_next("the app's request was closed")
 }

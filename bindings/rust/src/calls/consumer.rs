@@ -3,8 +3,6 @@
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
-use serde::Deserialize;
-
 use super::subscription::Subscription;
 use crate::client::Client;
 use crate::error::Error;
@@ -16,15 +14,10 @@ use crate::transport::clock::now;
 use crate::transport::pending::Exchange;
 use crate::transport::waiting::{Pollable, Readiness, finish};
 
-/// A line of the inbox.
-#[derive(Debug, Deserialize)]
+/// A call that has arrived, but has not begun.
+#[derive(Debug)]
 struct Delivered {
-    #[serde(flatten)]
     call: Offered,
-    /// Until this time, the call may be started without a `begin` request.
-    begin_by: Option<f64>,
-    shard: Option<u32>,
-    #[serde(skip, default = "Instant::now")]
     read_at: Instant,
 }
 
@@ -109,11 +102,11 @@ impl Consumer {
             let Some(next) = self.early.pop_front().or(declined) else {
                 return Ok(None);
             };
-            if !may_begin(next.shard) {
+            if !may_begin(next.call.shard) {
                 self.declined = Some(next);
                 return Ok(None);
             }
-            if next.begin_by.is_some_and(|by| now() < by) {
+            if next.call.begin_by.is_some_and(|by| now() < by) {
                 return Ok(Some(next.call));
             }
             let (client, begin) = (&self.inbox.client, operations::begin_call(next.call.id));
@@ -141,7 +134,10 @@ impl Consumer {
         if is_receipt(&line) {
             return Ok(Some(Some(parse(socket, &line)?)));
         }
-        self.early.push_back(parse(socket, &line)?);
+        self.early.push_back(Delivered {
+            call: parse(socket, &line)?,
+            read_at: Instant::now(),
+        });
         Ok(Some(None))
     }
 

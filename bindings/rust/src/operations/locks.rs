@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::{BYTES, CLUSTER_WAIT, LEDGER_WAIT, Operation, document, ignore_body, path, written};
 use crate::http::uri::{query, target};
-use crate::shapes::{Failover, Failure, Lock, LockReport, LockReports, LockWaiters, Locks};
+use crate::shapes::{Failover, Failure, Lock, LockWaiters, Locks};
 
 /// `GET /v1/locks`.
 ///
@@ -57,16 +57,6 @@ pub fn revoke_lock(name: &str, token: Option<u64>) -> Operation<'static, ()> {
     Operation::new("DELETE", target, ignore_body).with_agent_wait(CLUSTER_WAIT)
 }
 
-/// An alias of [`revoke_lock`]. It does not acquire the lock.
-pub fn take_lock(name: &str, token: Option<u64>) -> Operation<'static, ()> {
-    revoke_lock(name, token)
-}
-
-/// `GET /v1/locks/{name}`, including the fields that [`Lock`] lacks.
-pub fn lock_report(name: &str) -> Operation<'static, LockReport> {
-    Operation::new("GET", path("/v1/locks/", name), document).with_agent_wait(CLUSTER_WAIT)
-}
-
 /// `GET /v1/locks/{name}/waiters`.
 pub fn lock_waiters(name: &str) -> Operation<'static, LockWaiters> {
     let target = path("/v1/locks/", name) + "/waiters";
@@ -91,11 +81,6 @@ pub fn move_lock(name: &str, to: Option<&str>, timeout: Duration) -> Operation<'
     Operation::new("POST", target, document).with_agent_wait(CLUSTER_WAIT)
 }
 
-/// `GET /v1/locks`, including the fields that [`Lock`] lacks.
-pub fn lock_reports() -> Operation<'static, LockReports> {
-    Operation::new("GET", "/v1/locks".to_owned(), document).with_agent_wait(CLUSTER_WAIT)
-}
-
 /// `POST /v1/locks/{name}/failover`.
 pub fn propose_failover(
     name: &str,
@@ -111,7 +96,7 @@ pub fn propose_failover(
 }
 
 /// `PUT /v1/locks/{name}/pause`.
-pub fn pause_lock(name: &str, time: Duration) -> Operation<'static, LockReport> {
+pub fn pause_lock(name: &str, time: Duration) -> Operation<'static, Lock> {
     let target = target(
         &(path("/v1/locks/", name) + "/pause"),
         &query(&[("for", &written(time))]),
@@ -120,7 +105,7 @@ pub fn pause_lock(name: &str, time: Duration) -> Operation<'static, LockReport> 
 }
 
 /// `DELETE /v1/locks/{name}/pause`.
-pub fn unpause_lock(name: &str) -> Operation<'static, LockReport> {
+pub fn unpause_lock(name: &str) -> Operation<'static, Lock> {
     let target = path("/v1/locks/", name) + "/pause";
     Operation::new("DELETE", target, document).with_agent_wait(CLUSTER_WAIT)
 }

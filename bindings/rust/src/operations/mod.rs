@@ -33,8 +33,8 @@ use crate::http::Request;
 use crate::http::uri::{percent_encoded, query, target};
 use crate::shapes::{
     Apps, Attach, Coordinator, Downgrade, Ended, Evidence, Health, History, Join, Ledger,
-    LeftLedgers, Member, MemberReport, MemberReports, Members, OpenProblems, Recover, Reloaded,
-    Removed, Rings, Rtt, Status, StatusReport, TagChanges, TagList, WrittenLedger,
+    LeftLedgers, Member, Members, OpenProblems, Recover, Reloaded, Removed, Rings, Rtt, Status,
+    TagChanges, TagList, WrittenLedger,
 };
 use crate::transport::pending::Response;
 
@@ -48,9 +48,8 @@ mod shards;
 pub use keys::{add_key, keys, remove_key, spread_key, use_key};
 pub(crate) use locks::fail_lock_at;
 pub use locks::{
-    delete_lock_ledger, fail_lock, held_lock, lock_ledger, lock_report, lock_reports, lock_waiters,
-    locks, move_lock, pause_lock, propose_failover, publish_lock, revoke_lock, take_lock,
-    unpause_lock, write_lock_ledger,
+    delete_lock_ledger, fail_lock, held_lock, lock_ledger, lock_waiters, locks, move_lock,
+    pause_lock, propose_failover, publish_lock, revoke_lock, unpause_lock, write_lock_ledger,
 };
 #[doc(hidden)]
 pub use runs::{
@@ -161,11 +160,6 @@ pub fn status<S: DeserializeOwned>() -> Operation<'static, Status<S>> {
     Operation::new("GET", "/v1/status".to_owned(), document)
 }
 
-/// `GET /v1/status`, including the fields that [`Status`] lacks.
-pub fn status_report<S: DeserializeOwned>() -> Operation<'static, StatusReport<S>> {
-    Operation::new("GET", "/v1/status".to_owned(), document)
-}
-
 /// Reads only the version from `GET /v1/status`, so it works with any release of the agent.
 ///
 /// ```
@@ -190,20 +184,6 @@ pub fn version() -> Operation<'static, String> {
 /// assert_eq!(operation.request().target(), "/v1/members?at_least=7&timeout=4500ms");
 /// ```
 pub fn members(query: &str, timeout: Duration) -> Operation<'static, Members> {
-    Operation::new("GET", members_target(query, timeout), document)
-}
-
-/// Like [`members`], with the packet loss of each member.
-///
-/// ```
-/// let operation = muster_client::operations::member_reports("", std::time::Duration::ZERO);
-/// assert_eq!(operation.request().target(), "/v1/members");
-/// ```
-pub fn member_reports(query: &str, timeout: Duration) -> Operation<'static, MemberReports> {
-    Operation::new("GET", members_target(query, timeout), document)
-}
-
-fn members_target(query: &str, timeout: Duration) -> String {
     let has = |name: &str| {
         let mut names = query.split('&').filter_map(|pair| pair.split('=').next());
         names.any(|given| given == name)
@@ -213,7 +193,7 @@ fn members_target(query: &str, timeout: Duration) -> String {
         true => format!("{query}&{}", timeout_parameter(timeout)),
         false => query.to_owned(),
     };
-    target("/v1/members", &query)
+    Operation::new("GET", target("/v1/members", &query), document)
 }
 
 /// `GET /v1/members/{name}`.
@@ -223,16 +203,6 @@ fn members_target(query: &str, timeout: Duration) -> String {
 /// assert_eq!(operations::member("n3").request().target(), "/v1/members/n3");
 /// ```
 pub fn member(name: &str) -> Operation<'static, Member> {
-    Operation::new("GET", path("/v1/members/", name), document)
-}
-
-/// Like [`member`], with the member's packet loss.
-///
-/// ```
-/// # use muster_client::operations;
-/// assert_eq!(operations::member_report("n3").request().target(), "/v1/members/n3");
-/// ```
-pub fn member_report(name: &str) -> Operation<'static, MemberReport> {
     Operation::new("GET", path("/v1/members/", name), document)
 }
 

@@ -145,16 +145,6 @@ pub struct AttachedLine {
     /// The app's state.
     #[serde(flatten)]
     pub app: App,
-}
-
-// An `AttachedLine` with the fields for resuming the app, which only this crate and the agent use.
-#[doc(hidden)]
-#[derive(Debug, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[cfg_attr(feature = "schema", schemars(rename = "AttachedLine"))]
-pub struct ResumableAppLine {
-    #[serde(flatten)]
-    pub line: AttachedLine,
     /// An opaque value for the header `Muster-Resume`. Present while the app is up, if the request
     /// had that header.
     #[serde(skip_serializing_if = "Option::is_none")]

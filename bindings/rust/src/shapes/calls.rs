@@ -60,7 +60,7 @@ pub struct CallSummary {
 }
 
 /// A call as its consumer receives it.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Offered {
     /// The ID to use in the `begin` and `answer` requests.
@@ -77,23 +77,6 @@ pub struct Offered {
     pub body_base64: Option<String>,
     /// A lower bound on the time until the deadline, in milliseconds.
     pub left_ms: u64,
-}
-
-impl Offered {
-    /// Returns the call's body as bytes.
-    pub fn bytes(&self) -> Vec<u8> {
-        bytes_of(self.body.as_deref(), self.body_base64.as_deref())
-    }
-}
-
-// An `Offered` with the fields for shards and for `begin_on_delivery`, as the agent sends it.
-#[doc(hidden)]
-#[derive(Debug, Serialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[cfg_attr(feature = "schema", schemars(rename = "Offered"))]
-pub struct InboxLine {
-    #[serde(flatten)]
-    pub offered: Offered,
     /// The shard to which the call is addressed. Only in an inbox with a `session`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub shard: Option<u32>,
@@ -102,6 +85,13 @@ pub struct InboxLine {
     /// `begin` request. Otherwise send `begin` as usual.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub begin_by: Option<f64>,
+}
+
+impl Offered {
+    /// Returns the call's body as bytes.
+    pub fn bytes(&self) -> Vec<u8> {
+        bytes_of(self.body.as_deref(), self.body_base64.as_deref())
+    }
 }
 
 /// An answer in the body of an inbox request with `answers=true`.

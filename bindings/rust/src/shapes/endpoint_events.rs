@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 #[cfg(feature = "schema")]
 use super::schema;
-use super::{Endpoint, Event, Reset};
+use super::{Endpoint, Event};
 
 /// The types of the events about endpoints. A stream has them only if it names one, or a service.
 pub const ENDPOINT_EVENT_TYPES: [&str; 3] =
@@ -36,7 +36,11 @@ pub struct EndpointEvent {
 
 /// An endpoint that has not ended, with what identifies its run.
 ///
-/// See the example of [`ResetReport`].
+/// ```
+/// fn listed(reset: &muster_client::shapes::Reset) -> usize {
+///     reset.endpoints.iter().flatten().filter(|run| run.listed).count()
+/// }
+/// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[non_exhaustive]
@@ -56,31 +60,6 @@ pub struct EndpointRun {
     pub attachment: Option<u64>,
     /// Whether the run has begun with that attachment, and not before a restart of its agent.
     pub new: bool,
-}
-
-/// The `data` of a `reset` event, which reports a gap in the stream and contains the full current
-/// member list.
-///
-/// ```
-/// fn listed(report: &muster_client::shapes::ResetReport) -> usize {
-///     report.endpoints.iter().flatten().filter(|run| run.listed).count()
-/// }
-/// ```
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[cfg_attr(feature = "schema", schemars(rename = "Reset"))]
-#[non_exhaustive]
-pub struct ResetReport {
-    /// In a stream with the events of endpoints: those endpoints that have not ended.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub endpoints: Option<Vec<EndpointRun>>,
-    /// Present and true if running endpoints may be missing, because the cluster has just formed or
-    /// regained its quorum.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub settling: bool,
-    /// The fields of release 0.1. In JSON they are at the top level.
-    #[serde(flatten)]
-    pub reset: Reset,
 }
 
 impl EndpointEvent {
@@ -104,16 +83,6 @@ impl EndpointRun {
             instance: None,
             attachment: None,
             new: false,
-        }
-    }
-}
-
-impl From<Reset> for ResetReport {
-    fn from(reset: Reset) -> ResetReport {
-        ResetReport {
-            endpoints: None,
-            settling: false,
-            reset,
         }
     }
 }

@@ -6,9 +6,9 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
+use super::{EndpointRun, Member, Word};
 #[cfg(feature = "schema")]
 use super::{HEALTHS, schema};
-use super::{Member, Word};
 
 /// The event types, as used in the `type` field and the `types` filter.
 pub const EVENT_TYPES: [&str; 19] = [
@@ -79,7 +79,6 @@ pub struct Event {
     /// The member that the event is about, in its state just after the event. For
     /// `coordinator-changed` it is the coordinator. For `quorum-lost` and `quorum-regained` it is
     /// the local member.
-    #[cfg_attr(feature = "schema", schemars(with = "super::MemberReport"))]
     pub member: Member,
     /// The fields that depend on the event's type. In JSON they are at the top level.
     #[serde(flatten)]
@@ -219,6 +218,13 @@ pub struct Grounds {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Reset {
+    /// In a stream with the events of endpoints: those endpoints that have not ended.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub endpoints: Option<Vec<EndpointRun>>,
+    /// Present and true if running endpoints may be missing, because the cluster has just formed or
+    /// regained its quorum.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub settling: bool,
     /// The stream continues after this cursor.
     #[cfg_attr(feature = "schema", schemars(transform = schema::cursor))]
     pub cursor: String,
@@ -239,7 +245,7 @@ pub struct Reset {
     #[cfg_attr(feature = "schema", schemars(extend("enum" = ["other-origin", "too-old", "unknown"])))]
     pub reason: Word,
     /// All members, sorted by name.
-    #[cfg_attr(feature = "schema", schemars(with = "Vec<super::MemberReport>"))]
+    // The agent appends them in chunks, so this field must come last.
     pub members: Vec<Member>,
 }
 

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 #[cfg(feature = "schema")]
 use super::schema;
-use super::{Lock, LockAction, LockRun, ShardToken, Word};
+use super::{ShardToken, Word};
 
 /// How the work under a lock or on a shard has failed.
 ///
@@ -47,41 +47,6 @@ impl Failure {
         let reason = reason.into();
         Failure { reason, detail }
     }
-}
-
-/// A lock, with the failures of its earlier holders.
-///
-/// The response of `GET /v1/locks/{name}`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[cfg_attr(feature = "schema", schemars(rename = "Lock"))]
-#[non_exhaustive]
-pub struct LockReport {
-    /// The fields of release 0.3.
-    #[serde(flatten)]
-    pub lock: Lock,
-    /// The failures that the holders in `past` have reported, most recent first.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub failures: Vec<LockFailure>,
-    /// When the pause of its failover expires, while there is one. RFC 3339, UTC, milliseconds.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "schema", schemars(transform = schema::timestamp))]
-    pub paused_until: Option<String>,
-    /// The last run of its cron job. Present only in the response for a single lock.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub last_run: Option<LockRun>,
-    /// Its last pause or resumption, move and revocation, most recent first. Present only in the
-    /// response for a single lock.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub actions: Vec<LockAction>,
-}
-
-/// The response of `GET /v1/locks`, including the fields that [`Lock`] lacks.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct LockReports {
-    /// The locks that have a holder or waiters, or are paused, sorted by name.
-    pub locks: Vec<LockReport>,
 }
 
 /// The failure of an earlier holder of a lock.

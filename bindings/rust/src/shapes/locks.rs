@@ -2,9 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::Word;
 #[cfg(feature = "schema")]
 use super::schema;
+use super::{LockFailure, LockRun, Word};
 
 /// The state of a lock request.
 ///
@@ -51,26 +51,18 @@ pub struct LockLine {
     /// A human-readable explanation of `reason`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub detail: Option<String>,
-}
-
-// A `LockLine` with the fields that later releases have added, as the agent sends it.
-#[doc(hidden)]
-#[derive(Debug, Serialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[cfg_attr(feature = "schema", schemars(rename = "LockLine"))]
-pub struct ResumableLockLine {
-    #[serde(flatten)]
-    pub line: LockLine,
     /// How long before `until` the holder must begin to stop, in milliseconds (`held`).
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub grace_ms: Option<u64>,
     /// Needed to resume the lock; do not share it. With `Muster-Resume`, it is in the first `held`
     /// line, and again whenever it changes, which it may with each renewal.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret: Option<String>,
 }
 
-/// A lock.
+/// A lock, with the failures of its earlier holders.
+///
+/// The response of `GET /v1/locks/{name}`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Lock {
@@ -98,6 +90,20 @@ pub struct Lock {
     /// unknown.
     #[cfg_attr(feature = "schema", schemars(transform = schema::timestamp))]
     pub known_since: String,
+    /// The failures that the holders in `past` have reported, most recent first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub failures: Vec<LockFailure>,
+    /// When the pause of its failover expires, while there is one. RFC 3339, UTC, milliseconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schema", schemars(transform = schema::timestamp))]
+    pub paused_until: Option<String>,
+    /// The last run of its cron job. Present only in the response for a single lock.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_run: Option<LockRun>,
+    /// Its last pause or resumption, move and revocation, most recent first. Present only in the
+    /// response for a single lock.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub actions: Vec<LockAction>,
 }
 
 /// The holder of a lock.
@@ -141,7 +147,6 @@ pub struct PastLock {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Locks {
     /// The locks that have a holder or waiters, or are paused, sorted by name.
-    #[cfg_attr(feature = "schema", schemars(with = "Vec<super::LockReport>"))]
     pub locks: Vec<Lock>,
 }
 

@@ -12,14 +12,23 @@ use crate::transport::selector::Polled;
 use crate::transport::waiting::finish;
 
 /// A call to a shard, as its owner receives it. See [`ShardInbox`].
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Deserialize)]
+#[serde(try_from = "Offered")]
 #[non_exhaustive]
 pub struct ShardCall {
     /// The number of the shard that was called.
     pub shard: u32,
     /// The fields that all calls have.
-    #[serde(flatten)]
     pub call: Offered,
+}
+
+impl TryFrom<Offered> for ShardCall {
+    type Error = &'static str;
+
+    fn try_from(call: Offered) -> Result<ShardCall, Self::Error> {
+        let shard = call.shard.ok_or("the call names no shard")?;
+        Ok(ShardCall { shard, call })
+    }
 }
 
 /// The calls of a topic to the shards of one worker. It works like [`Inbox`](crate::Inbox).

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use muster_client::shapes::{self, InboxLine, ResumableAppLine, ResumableLockLine};
+use muster_client::shapes;
 use schemars::Schema;
 use schemars::generate::SchemaSettings;
 use schemars::transform::RecursiveTransform;
@@ -45,13 +45,13 @@ pub(crate) fn all() -> BTreeMap<String, Value> {
         [
             shapes::Apps, shapes::CallSummary, shapes::Called, shapes::Coordinator, shapes::Event,
             shapes::Evidence, shapes::Keys, shapes::LeftLedgers, shapes::Locks, shapes::Members,
-            InboxLine, shapes::Probe, shapes::Problem, shapes::Reloaded, shapes::Removed,
-            shapes::ResetReport, shapes::Rings, shapes::Services, shapes::StatusReport<Stats>,
-            shapes::WrittenLedger, ResumableAppLine, ResumableLockLine, shapes::ShardEvent,
+            shapes::Offered, shapes::Probe, shapes::Problem, shapes::Reloaded, shapes::Removed,
+            shapes::Reset, shapes::Rings, shapes::Services, shapes::Status<Stats>,
+            shapes::WrittenLedger, shapes::AttachedLine, shapes::LockLine, shapes::ShardEvent,
             shapes::ShardGroups, shapes::ShardLine, shapes::ShardTable, shapes::Rtt,
             shapes::History, shapes::OpenProblems, shapes::Downgrade, shapes::TagList,
             shapes::LockWaiters, shapes::Failover, shapes::RunDecision,
-            shapes::LockReport, shapes::AnswerReceipt, shapes::EndpointEvent,
+            shapes::Lock, shapes::AnswerReceipt, shapes::EndpointEvent,
         ]
     );
     requests.into_iter().chain(responses).collect()

@@ -5,7 +5,6 @@ use std::rc::Rc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use muster_client::shapes::ResumableAppLine;
 use muster_swim::Attachment;
 use smol::Timer;
 
@@ -137,14 +136,11 @@ impl AttachedBody {
     }
 
     fn line(&self, app: App) -> Vec<u8> {
+        let snapshot = self.snapshot.as_ref();
         let line = AttachedLine {
             member: self.member.clone(),
             name: self.name.clone(),
             app,
-        };
-        let snapshot = self.snapshot.as_ref();
-        let line = ResumableAppLine {
-            line,
             resume: snapshot
                 .zip(self.secrets.as_ref())
                 .map(|(snapshot, secrets)| {

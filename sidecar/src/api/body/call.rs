@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use base64ct::{Base64, Encoding};
 use hyper::body::Incoming;
-use muster_client::shapes::InboxLine;
 use muster_swim::{CallOutcome, CallUpdate, Instance, Name, Offer, Unknown};
 use serde::Serialize;
 use smol::Timer;
@@ -220,16 +219,13 @@ impl InboxBody {
             return Poll::Ready(offer.map(|(offer, shard)| {
                 let begin_by = self.check.as_mut().and_then(|check| check.send(offer.id));
                 let (body, body_base64) = text_or_base64(offer.body);
-                let offered = Offered {
+                line(&Offered {
                     id: offer.id.0,
                     from: offer.from.to_string(),
                     topic: offer.topic.to_string(),
                     body,
                     body_base64,
                     left_ms: u64::try_from(offer.left.as_millis()).unwrap_or(u64::MAX),
-                };
-                line(&InboxLine {
-                    offered,
                     shard,
                     begin_by,
                 })

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 
-use muster_client::shapes::ResumableLockLine;
 use muster_swim::{LockSecret, LockUpdate};
 use smol::channel::Receiver;
 
@@ -115,15 +114,11 @@ impl LockBody {
         let client_clock = self.stream.client_clock();
         update.until = update.until.map(|until| client_clock.convert(until));
         let secret = self.handle.read(|node| node.lock_secret(id));
-        let secret = secret.filter(|_| update.until.is_some()).map(|secret| {
+        update.secret = secret.filter(|_| update.until.is_some()).map(|secret| {
             self.stream
                 .sign(&secret.to_string(), BTreeSet::new(), self.handle.clock())
         });
-        let update = ResumableLockLine {
-            grace_ms: grace_ms(&self.handle, update.lease_ms),
-            line: update,
-            secret,
-        };
+        update.grace_ms = grace_ms(&self.handle, update.lease_ms);
         Some(line(&update))
     }
 }

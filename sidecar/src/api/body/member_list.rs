@@ -6,7 +6,6 @@
 
 use std::vec;
 
-use muster_client::shapes::ResetReport;
 use muster_swim::{CatalogState, MemberInfo};
 
 use crate::agent::events::Types;
@@ -57,7 +56,9 @@ impl MemberList {
         let cursor = handle.log().borrow().cursor();
         let clock = handle.clock();
         let (view, epoch) = agreed(handle);
-        let mut document = ResetReport::from(Reset {
+        let mut document = Reset {
+            endpoints: None,
+            settling: false,
             cursor: cursor.to_string(),
             time: rfc3339(clock.wall(clock.now())),
             kind: RESET.into(),
@@ -65,12 +66,12 @@ impl MemberList {
             epoch,
             reason: reason.into(),
             members: Vec::new(),
-        });
+        };
         if types.names_endpoints() {
             document.endpoints = Some(services.endpoint_runs(types));
             document.settling = services.catalog().snapshot().state != CatalogState::Complete;
         }
-        let mut begin = crate::agent::events::frame(&document.reset.cursor, RESET, &document);
+        let mut begin = crate::agent::events::frame(&document.cursor, RESET, &document);
         begin.truncate(begin.len() - crate::agent::events::FRAME_END.len());
         (
             MemberList::new(features, begin, crate::agent::events::FRAME_END, |_| true),

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use hyper::http::request::Parts;
 use hyper::{Response, StatusCode};
-use muster_client::shapes::LockReports;
 use muster_swim::{
     LockError, LockInfo, LockOptions, LockSteering, LockUpdate, NewLock, Node, Target, limits,
 };
@@ -118,11 +117,8 @@ impl Handler {
                 );
             }
         }
-        let mut list = LockReports::default();
-        list.locks = self
-            .handle
-            .read(|node| shapes::lock_reports(&locks, node, clock));
-        json(StatusCode::OK, &list)
+        let locks = self.handle.read(|node| shapes::locks(&locks, node, clock));
+        json(StatusCode::OK, &shapes::Locks { locks })
     }
 
     async fn list_with_pauses(&self, name: Option<muster_swim::Name>) -> Result<Vec<LockInfo>> {
@@ -152,16 +148,16 @@ impl Handler {
         let entries = self.features.locks.entries(of.clone());
         let (locks, entries) = zip(self.list_with_pauses(Some(of)), entries).await;
         let (locks, mut entries) = (locks?, entries?);
-        let mut reports = self
+        let mut locks = self
             .handle
-            .read(|node| shapes::lock_reports(&locks, node, self.handle.clock()));
-        let report = reports
+            .read(|node| shapes::locks(&locks, node, self.handle.clock()));
+        let lock = locks
             .first_mut()
             .expect("a lock that is requested by name is always listed");
         entries.sort_by_key(|entry| std::cmp::Reverse(entry.time));
-        report.last_run = entries.iter().find_map(shapes::lock_run);
-        report.actions = entries.iter().filter_map(shapes::lock_action).collect();
-        json(StatusCode::OK, report)
+        lock.last_run = entries.iter().find_map(shapes::lock_run);
+        lock.actions = entries.iter().filter_map(shapes::lock_action).collect();
+        json(StatusCode::OK, lock)
     }
 
     /// Publishes the holder's value.

@@ -77,14 +77,14 @@ pub(in crate::api) fn open_problems(
             &node.unsupported_peers(clock.now()),
         ));
         if node.is_unverified() {
-            all.push(problems::of_suspended_vote(&report.status.name));
+            all.push(problems::of_suspended_vote(&report.name));
         }
         let troubled = troubled_members(&shared.features, node, not_alive);
         all.extend(problems::of_members(
             &troubled,
             history::millis_of(SystemTime::now()),
         ));
-        report.status.quorum == "held"
+        report.quorum == "held"
     });
     if has_quorum {
         all.extend(
@@ -113,7 +113,7 @@ fn troubled_members(
         .filter(|member| member.state == State::Alive)
         .collect();
     let describe = |member: &MemberInfo| TroubledMember {
-        report: features.history.describe_as_known(member),
+        member: features.history.describe_as_known(member),
         // This agent's own wait is the problem `not-admitted`.
         is_rejoining: !member.is_self && node.awaits_readmission(member.name.as_str()),
     };

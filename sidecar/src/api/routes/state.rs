@@ -205,7 +205,7 @@ pub(super) fn status(
     node: &Node,
     not_alive: &[MemberInfo],
     started: muster_swim::Time,
-) -> shapes::StatusReport {
+) -> shapes::Status {
     let clock = shared.handle.clock();
     let (waits_for, store) = (shared.handle.waits_for(), shared.info.store.as_ref());
     let me = node.me();
@@ -230,7 +230,10 @@ pub(super) fn status(
     };
     let uptime = clock.now().since(started).as_millis();
     let version = node.cluster_version();
-    let status = shapes::Status {
+    let conflict_addr = node.conflict_address(clock.now());
+    let keys = node.keyring().into_iter().flat_map(|ring| ring.infos());
+    let awaited: BTreeSet<_> = keys.flat_map(|key| node.key_kept_for(key.id)).collect();
+    let mut status = shapes::Status {
         name: me.name.to_string(),
         addr: me.addr,
         instance: me.instance.0,
@@ -277,32 +280,40 @@ pub(super) fn status(
         digest: format!("{:016x}", node.digest()),
         seeds: node.seeds().iter().map(shapes::seed).collect(),
         stats: node.stats().clone(),
+        fault_tolerance: Some(node.fault_tolerance(clock.now()) as u64),
+        draining: node.is_draining(),
+        draining_locks: node.is_draining_locks(),
+        conflict_addr: conflict_addr.map(|addr| addr.to_string()),
+        keys_kept_for: awaited.iter().map(ToString::to_string).collect(),
+        removed,
+        cluster_version: agreement.lineage.map(|_| version.number),
+        downgrade_held: version.is_held,
+        address_unreachable: node.is_address_unreachable(),
+        slow_save_ms: None,
+        // Only the response of the route needs the rest.
+        http: None,
+        dns: None,
+        consul_http: None,
+        outage_tolerance_ms: None,
+        lease_ms: None,
+        timing_ms: BTreeMap::new(),
+        timing_differences: Vec::new(),
+        longest_lease_ms: None,
+        tolerance_warnings: Vec::new(),
+        sessions: None,
+        access: None,
+        read_restricted: false,
     };
-    let mut report = shapes::StatusReport::from(status);
-    report.fault_tolerance = Some(node.fault_tolerance(clock.now()) as u64);
-    report.removed = removed;
-    report.cluster_version = agreement.lineage.map(|_| version.number);
-    report.downgrade_held = version.is_held;
-    report.conflict_addr = node
-        .conflict_address(clock.now())
-        .map(|addr| addr.to_string());
-    let keys = node.keyring().into_iter().flat_map(|ring| ring.infos());
-    let awaited: BTreeSet<_> = keys.flat_map(|key| node.key_kept_for(key.id)).collect();
-    report.keys_kept_for = awaited.iter().map(ToString::to_string).collect();
-    report.address_unreachable = node.is_address_unreachable();
-    report.draining = node.is_draining();
-    report.draining_locks = node.is_draining_locks();
     if let Some(save) = store.and_then(|store| store.slow_save(Instant::now())) {
-        blame_disk(&mut report, save);
+        blame_disk(&mut status, save);
     }
-    report
+    status
 }
 
 /// Reports a slow save. Without a coordinator, it is also a reason why the agent waits.
-fn blame_disk(report: &mut shapes::StatusReport, save: Duration) {
+fn blame_disk(status: &mut shapes::Status, save: Duration) {
     let save = u64::try_from(save.as_millis()).unwrap_or(u64::MAX);
-    report.slow_save_ms = Some(save);
-    let status = &mut report.status;
+    status.slow_save_ms = Some(save);
     if status.coordinator.is_none() || status.quorum != "held" {
         let election = "for an election, which needs the voters' disks";
         let awaited = status.awaits.as_deref().unwrap_or(election);

@@ -5,27 +5,27 @@ use std::time::Duration;
 use muster_swim::{AgreedSetting, Node, Time};
 
 use crate::settings::{human, undercut};
-use crate::shapes::StatusReport;
+use crate::shapes::Status;
 
-pub(super) fn describe(report: &mut StatusReport, node: &Node, now: Time) {
+pub(super) fn describe(status: &mut Status, node: &Node, now: Time) {
     let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
     let effective = node.effective_settings();
-    report.lease_ms = Some(millis(node.settings().lease));
-    report.outage_tolerance_ms = Some(millis(effective.outage_tolerance));
-    report.longest_lease_ms = Some(millis(node.recovery_wait(now)));
-    report.tolerance_warnings.extend(undercut(effective));
+    status.lease_ms = Some(millis(node.settings().lease));
+    status.outage_tolerance_ms = Some(millis(effective.outage_tolerance));
+    status.longest_lease_ms = Some(millis(node.recovery_wait(now)));
+    status.tolerance_warnings.extend(undercut(effective));
     // These are not agreed, but follow a higher tolerance.
     for (name, time) in [
         ("stall_timeout", effective.stall_timeout),
         ("suspicion", effective.suspicion),
     ] {
-        report.timing_ms.insert(name.to_owned(), millis(time));
+        status.timing_ms.insert(name.to_owned(), millis(time));
     }
     for setting in node.agreed_settings() {
-        report
+        status
             .timing_ms
             .insert(setting.name.to_owned(), millis(setting.effective));
-        report.timing_differences.extend(difference(&setting));
+        status.timing_differences.extend(difference(&setting));
     }
 }
 

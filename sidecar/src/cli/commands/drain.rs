@@ -41,18 +41,18 @@ pub(crate) async fn run(client: &AsyncClient, args: &DrainArgs) -> Result<(), Fa
         true => client.drain_locks().await?,
         false => client.drain(args.app.as_deref(), !args.off).await?,
     }
-    let report = client.status_report().await?;
+    let status = client.status().await?;
     if args.locks {
-        for lock in switchover::until_drained(client, &report.status.name).await? {
+        for lock in switchover::until_drained(client, &status.name).await? {
             let name = printable(&lock.name);
             print_line(format!(
                 "{name} stays here until a waiter on another member can take it."
             ))?;
         }
     }
-    let name = printable(args.app.as_ref().unwrap_or(&report.status.name));
+    let name = printable(args.app.as_ref().unwrap_or(&status.name));
     print_line(match args.off {
-        true if report.draining => format!(
+        true if status.draining => format!(
             "{name} stays unlisted, because its member is drained; undo that with `muster drain --off`."
         ),
         true => format!("{name} is no longer drained."),

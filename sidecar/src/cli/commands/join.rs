@@ -17,7 +17,7 @@ use crate::cli::output::table::printable;
 use crate::cli::support::own_address::OwnAddress;
 use crate::cli::support::retry::RETRY_INTERVAL;
 use crate::settings;
-use crate::shapes::{CONFLICT_ADVICE, Status, StatusReport, describe_conflict};
+use crate::shapes::{CONFLICT_ADVICE, Status, describe_conflict};
 
 const EXAMPLES: &str = "\
 Waits until the agent has joined through at least one of the seeds. After a timeout, it prints the
@@ -66,7 +66,7 @@ pub(crate) async fn run(client: &AsyncClient, args: &JoinArgs) -> Result<(), Fai
     let answered = Instant::now();
     while answered.elapsed() < SETTLE {
         Timer::after(RETRY_INTERVAL).await;
-        check_membership(&status(client).await?.status)?;
+        check_membership(&status(client).await?)?;
     }
     print_line(format!(
         "Joined through {seed}; `muster members` lists the members."
@@ -81,12 +81,12 @@ async fn wait_for_seed<'a>(
 ) -> Result<&'a str, Failure> {
     let started = Instant::now();
     loop {
-        let report = status(client).await?;
-        let (status, mut errors) = (&report.status, Vec::new());
+        let status = status(client).await?;
+        let mut errors = Vec::new();
         for seed in seeds {
             let known = status.seeds.iter().find(|known| known.seed == *seed);
             let error = match known.map(|known| (known.joined, known.last_error.as_deref())) {
-                Some((true, _)) if is_other_member(client, status, seed).await? => {
+                Some((true, _)) if is_other_member(client, &status, seed).await? => {
                     return Ok(seed);
                 }
                 Some((true, _)) => "it is this member itself: name another member",
@@ -100,7 +100,7 @@ async fn wait_for_seed<'a>(
         let is_foreign = |error: &String| error.ends_with(&foreign);
         let is_final = started.elapsed() >= MERGE && errors.iter().all(is_foreign)
             || started.elapsed() >= timeout && errors.iter().any(is_foreign);
-        if let Some(conflict) = describe_conflict(&report).filter(|_| is_final) {
+        if let Some(conflict) = describe_conflict(&status).filter(|_| is_final) {
             return Err(Failure::Message(format!(
                 "not joined: {conflict}, and the two cannot merge; {CONFLICT_ADVICE}"
             )));
@@ -147,11 +147,8 @@ fn check_membership(status: &Status) -> Result<(), Failure> {
     Err(Failure::Message(format!("not joined: {cause}")))
 }
 
-async fn status(client: &AsyncClient) -> Result<StatusReport, Failure> {
-    client
-        .ask(&operations::status_report())
-        .await
-        .map_err(interrupted)
+async fn status(client: &AsyncClient) -> Result<Status, Failure> {
+    client.ask(&operations::status()).await.map_err(interrupted)
 }
 
 /// An error from an agent that has already accepted the seeds.

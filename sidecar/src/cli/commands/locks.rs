@@ -4,7 +4,7 @@ use std::time::{Duration, SystemTime};
 
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
-use muster_client::shapes::{Failure as WorkFailure, LockAction, LockReport, LockRun, LockWaiter};
+use muster_client::shapes::{Failure as WorkFailure, LockAction, LockRun, LockWaiter};
 use muster_client::{AsyncClient, Error};
 use muster_swim::limits::LOCK_PAUSE;
 
@@ -94,7 +94,7 @@ pub(crate) async fn run(client: &AsyncClient, args: &LocksArgs) -> Result<(), Fa
         return print_line(printable(&format!("Moved {name} from {from} to {to}.")));
     }
     if let Some(name) = &args.take {
-        client.take_lock(name, args.token).await?;
+        client.revoke_lock(name, args.token).await?;
         if args.output.output == Format::Json {
             return print_json(&client.held_lock(name).await?);
         }
@@ -103,7 +103,7 @@ pub(crate) async fn run(client: &AsyncClient, args: &LocksArgs) -> Result<(), Fa
             printable(name)
         ));
     }
-    let locks = client.lock_reports().await?;
+    let locks = client.locks().await?;
     if args.output.output == Format::Json {
         return print_json(&locks);
     }
@@ -112,8 +112,8 @@ pub(crate) async fn run(client: &AsyncClient, args: &LocksArgs) -> Result<(), Fa
     }
     let headings = ["LOCK", "HOLDER", "SINCE", "TOKEN", "WAITING", "VALUE"];
     let mut table = Table::new(&headings);
-    for report in &locks.locks {
-        table.row(row(&report.lock));
+    for lock in &locks.locks {
+        table.row(row(lock));
     }
     let mut lines = table.lines(Style::of_stdout());
     lines.extend(locks.locks.iter().filter_map(pause_line));
@@ -135,18 +135,18 @@ async fn pause(client: &AsyncClient, name: &str, args: &LocksArgs) -> Result<(),
         let text = "the agent runs an earlier release that cannot pause a failover: upgrade it and all voters to release 0.5 first";
         return Err(Failure::Message(text.to_owned()));
     }
-    let report = result?;
+    let lock = result?;
     match args.output.output {
-        Format::Json => print_json(&report),
+        Format::Json => print_json(&lock),
         Format::Table => print_line(
-            pause_line(&report)
+            pause_line(&lock)
                 .unwrap_or_else(|| format!("The failover of {} is not paused.", printable(name))),
         ),
     }
 }
 
-fn pause_line(report: &LockReport) -> Option<String> {
-    let (name, until) = (printable(&report.lock.name), report.paused_until.as_ref()?);
+fn pause_line(lock: &Lock) -> Option<String> {
+    let (name, until) = (printable(&lock.name), lock.paused_until.as_ref()?);
     Some(format!("The failover of {name} is paused until {until}."))
 }
 
@@ -172,7 +172,7 @@ fn row(lock: &Lock) -> Vec<Cell> {
 #[derive(serde::Serialize)]
 struct Explained {
     #[serde(flatten)]
-    lock: LockReport,
+    lock: Lock,
     waiters: Vec<LockWaiter>,
 }
 
@@ -182,7 +182,7 @@ pub(crate) async fn explain(
     name: &str,
     format: Format,
 ) -> Result<(), Failure> {
-    let lock = client.lock_report(name).await?;
+    let lock = client.held_lock(name).await?;
     // A coordinator of release 0.2 cannot list them.
     let waiters = match client.lock_waiters(name).await {
         Err(error) if error.is_busy() => return Err(error.into()),
@@ -199,8 +199,7 @@ pub(crate) async fn explain(
     }
 }
 
-fn history_lines(report: &LockReport, waiters: &[LockWaiter], now: SystemTime) -> Vec<String> {
-    let lock = &report.lock;
+fn history_lines(lock: &Lock, waiters: &[LockWaiter], now: SystemTime) -> Vec<String> {
     let name = printable(&lock.name);
     let mut lines = vec![match (&lock.holder, &lock.since) {
         (Some(holder), Some(since)) => format!(
@@ -212,9 +211,9 @@ fn history_lines(report: &LockReport, waiters: &[LockWaiter], now: SystemTime) -
         ),
         _ => format!("{name} is free; {} waiting.", lock.waiting),
     }];
-    lines.extend(pause_line(report));
-    lines.extend(report.last_run.as_ref().map(run_line));
-    lines.extend(report.actions.iter().map(action_line));
+    lines.extend(pause_line(lock));
+    lines.extend(lock.last_run.as_ref().map(run_line));
+    lines.extend(lock.actions.iter().map(action_line));
     if !waiters.is_empty() {
         lines.push("The waiters, in the order in which they would get it:".to_owned());
         lines.extend(
@@ -227,7 +226,7 @@ fn history_lines(report: &LockReport, waiters: &[LockWaiter], now: SystemTime) -
     }
     let mut next = lock.since.as_deref();
     for past in &lock.past {
-        let failure = report.failures.iter().find(|of| of.token == past.token);
+        let failure = lock.failures.iter().find(|of| of.token == past.token);
         lines.push(past_holder_line(past, failure.map(|of| &of.failure), next));
         next = Some(&past.since);
     }

@@ -84,7 +84,7 @@ fn concerns_one_member(error: &Error) -> bool {
 }
 
 async fn dead_for(client: &AsyncClient, time: Duration) -> Result<BTreeSet<String>, Failure> {
-    let removed = client.status_report().await?.removed;
+    let removed = client.status().await?.removed;
     let members = client.members(&[]).await?.members;
     // A member that fails again while it awaits readmission gets no second verdict.
     let dead = members.into_iter().filter(|member| {

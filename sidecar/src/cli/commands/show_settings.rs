@@ -111,7 +111,7 @@ pub(crate) fn run(socket: Option<&Path>, args: SettingsArgs) -> Result<(), Failu
 
 fn timing_of_cluster(socket: Option<&Path>) -> Option<BTreeMap<String, u64>> {
     let client = AsyncClient::find(socket).ok()?.with_timeout(AGENT_TIMEOUT);
-    Some(smol::block_on(client.status_report()).ok()?.timing_ms)
+    Some(smol::block_on(client.status()).ok()?.timing_ms)
 }
 
 fn toml_line(entry: &Effective) -> String {

@@ -3,8 +3,7 @@
 use std::collections::VecDeque;
 
 use crate::shapes::{
-    ENDPOINT_EVENT_TYPES, EndpointEvent, Event, RESET, Reset, ResetReport, SHARD_EVENT_TYPES,
-    ShardEvent,
+    ENDPOINT_EVENT_TYPES, EndpointEvent, Event, RESET, Reset, SHARD_EVENT_TYPES, ShardEvent,
 };
 
 /// An unparsed event, including any fields that a newer agent has added.
@@ -98,9 +97,9 @@ impl Message {
         event.transpose()
     }
 
-    /// Parses a `reset` with its endpoints, which [`read`](Message::read) omits. Returns `None` for
-    /// other types. See the example of [`endpoint_event`](Message::endpoint_event).
-    pub fn reset_report(&self) -> Result<Option<ResetReport>, serde_json::Error> {
+    /// Parses a `reset`. Returns `None` for other types. See the example of
+    /// [`endpoint_event`](Message::endpoint_event).
+    pub fn reset_report(&self) -> Result<Option<Reset>, serde_json::Error> {
         let report = (self.event == RESET).then(|| serde_json::from_str(&self.data));
         report.transpose()
     }

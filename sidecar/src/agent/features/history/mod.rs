@@ -36,7 +36,7 @@ use crate::agent::recorder::{Recorder, own_report};
 use crate::catalog::SharedCatalog;
 use crate::history::{self, Kind, Millis, Operation, Query, format_time};
 use crate::settings::Settings;
-use crate::shapes::{self, Case, Evidence, MemberReport};
+use crate::shapes::{self, Case, Evidence, Member};
 
 /// How long a stopping agent waits for the disk.
 const CLOSE: Duration = Duration::from_millis(500);
@@ -152,7 +152,7 @@ impl HistoryKeeper {
         if has_others && voters.iter().eq([&me.name]) {
             let mut record = own_report(Kind::MemberLeft, &me.name);
             (record.instance, record.zone) =
-                (Some(me.instance.0), self.describe_as_known(&me).member.zone);
+                (Some(me.instance.0), self.describe_as_known(&me).zone);
             self.recorder().add(&record);
         }
     }
@@ -248,7 +248,7 @@ impl HistoryKeeper {
 
     /// Converts an entry of the member table. The table dates a death from when this agent learned
     /// of it, which may be its own start.
-    pub(crate) fn describe_member(&self, info: &MemberInfo) -> MemberReport {
+    pub(crate) fn describe_member(&self, info: &MemberInfo) -> Member {
         if info.state == State::Dead && self.time_of_death(info).is_none() {
             self.look_up_deaths();
         }
@@ -256,7 +256,7 @@ impl HistoryKeeper {
     }
 
     /// The same without fetching the record of a death that this agent has not seen.
-    pub(crate) fn describe_as_known(&self, info: &MemberInfo) -> MemberReport {
+    pub(crate) fn describe_as_known(&self, info: &MemberInfo) -> Member {
         let mut member = shapes::member(info, self.handle.clock());
         let died = (info.state == State::Dead).then(|| self.time_of_death(info));
         if let Some(time) = self.member_states.time_of_state(info) {
@@ -264,9 +264,8 @@ impl HistoryKeeper {
         } else if let Some(died) = died.flatten() {
             member.since = member.since.min(format_time(died));
         }
-        let mut report = MemberReport::from(member);
-        report.loss = self.handle.read(|node| shapes::loss(info, node));
-        report
+        member.loss = self.handle.read(|node| shapes::loss(info, node));
+        member
     }
 
     /// Completes the evidence against a member with the stored cases, which have their real times.

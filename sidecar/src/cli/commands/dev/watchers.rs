@@ -117,7 +117,7 @@ async fn poll(source: Source, client: AsyncClient, every: Duration, inputs: Send
 async fn fetch_snapshot(client: &AsyncClient) -> Option<Snapshot> {
     let members = client.members(&[]).await.ok()?;
     let coordinator = client.coordinator(None).await;
-    let status = client.status_report().await.ok()?;
+    let status = client.status().await.ok()?;
     Some(Snapshot {
         members,
         coordinator: coordinator.ok().map(|coordinator| coordinator.name),

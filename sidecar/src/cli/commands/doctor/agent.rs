@@ -8,7 +8,7 @@ use muster_swim::SeedError;
 use super::finding::Finding;
 use crate::cli::output::messages;
 use crate::settings::human;
-use crate::shapes::{Dropped, Status, StatusReport};
+use crate::shapes::{Dropped, Status};
 
 /// The local health score from which the `timers` check fails.
 const STARVED: u8 = 4;
@@ -67,14 +67,14 @@ pub(super) fn silent(error: &Error) -> Finding {
 }
 
 /// The outage tolerance, and whatever undercuts it.
-pub(super) fn outages(report: &StatusReport) -> Vec<Finding> {
+pub(super) fn outages(status: &Status) -> Vec<Finding> {
     let advice =
         "a shorter outage may cause a failover; `muster settings` shows each value's source";
     let warn = |text: &String| Finding::warn("outages", text, advice);
-    if !report.tolerance_warnings.is_empty() {
-        return report.tolerance_warnings.iter().map(warn).collect();
+    if !status.tolerance_warnings.is_empty() {
+        return status.tolerance_warnings.iter().map(warn).collect();
     }
-    let tolerance = report.outage_tolerance_ms.map(Duration::from_millis);
+    let tolerance = status.outage_tolerance_ms.map(Duration::from_millis);
     let found = tolerance.map(|of| format!("all members tolerate an outage of {}", human(of)));
     found
         .map(|found| Finding::ok("outages", found))

@@ -8,7 +8,7 @@ use muster_client::{AsyncClient, Error};
 use super::finding::Finding;
 use crate::cli::support::round_trips::{rounded, setting_for};
 use crate::settings::human;
-use crate::shapes::StatusReport;
+use crate::shapes::Status;
 
 /// Up to this round trip among the voters, leases grow by the time that a failover takes.
 const COVERED: Duration = Duration::from_millis(200);
@@ -25,11 +25,8 @@ pub(super) struct Latency {
 }
 
 impl Latency {
-    pub(super) async fn measure(
-        client: &AsyncClient,
-        report: &StatusReport,
-    ) -> Result<Latency, Error> {
-        let tolerance = Duration::from_millis(report.outage_tolerance_ms.unwrap_or_default());
+    pub(super) async fn measure(client: &AsyncClient, status: &Status) -> Result<Latency, Error> {
+        let tolerance = Duration::from_millis(status.outage_tolerance_ms.unwrap_or_default());
         let states = [("state", "alive,suspect,degraded,unreachable,dead")];
         let mut members = Vec::new();
         for member in client.members(&states).await?.members {
@@ -37,8 +34,8 @@ impl Latency {
             let time = time.filter(|time| member.state != "dead" || *time > tolerance.max(COVERED));
             members.extend(time.map(|time| (time, member.name)));
         }
-        members.retain(|(_, name)| !report.removed.contains(name));
-        let names: Vec<&str> = report.status.voters.iter().map(String::as_str).collect();
+        members.retain(|(_, name)| !status.removed.contains(name));
+        let names: Vec<&str> = status.voters.iter().map(String::as_str).collect();
         let is_distant = |(time, name): &(Duration, String)| {
             *time > COVERED / 2 && names.contains(&name.as_str())
         };
@@ -70,14 +67,11 @@ impl Latency {
         })
     }
 
-    pub(super) fn check(&self, report: &StatusReport) -> Option<Finding> {
-        let tolerance = Duration::from_millis(report.outage_tolerance_ms?);
-        let lease = Duration::from_millis(report.lease_ms?);
+    pub(super) fn check(&self, status: &Status) -> Option<Finding> {
+        let tolerance = Duration::from_millis(status.outage_tolerance_ms?);
+        let lease = Duration::from_millis(status.lease_ms?);
         let (slowest, name) = self.members.iter().max()?;
-        let (voters, coordinator) = (
-            report.status.voters.len(),
-            report.status.coordinator.as_deref(),
-        );
+        let (voters, coordinator) = (status.voters.len(), status.coordinator.as_deref());
         let majority = to_majority(&self.voters, voters, coordinator).unwrap_or_default();
         Some(judge((*slowest, name), majority, tolerance, lease))
     }

@@ -36,7 +36,7 @@ use crate::cli::output::{Format, print_json, print_lines};
 use crate::cli::support::own_address::OwnAddress;
 use crate::cli::{Failure, OutputArgs};
 use crate::settings::{self, Flags, Settings};
-use crate::shapes::{Loss, Member, Rings, StatusReport};
+use crate::shapes::{Loss, Member, Rings, Status};
 
 const EXPLANATION: &str = "\
 Run this on the agent's host, or in its container, as root or as the agent's user. Traffic from a
@@ -76,7 +76,7 @@ struct Agent {
     incidents: Vec<muster_client::shapes::Incident>,
     latency: latency::Latency,
     socket: PathBuf,
-    report: StatusReport,
+    status: Status,
     rings: Rings,
     /// The members that it considers alive, including itself.
     alive: Vec<Member>,
@@ -86,7 +86,7 @@ struct Agent {
     /// The error from `GET /readyz`, if the agent is not ready.
     unready: Option<String>,
     services: Result<muster_client::shapes::Services, Error>,
-    locks: Vec<muster_client::shapes::LockReport>,
+    locks: Vec<muster_client::shapes::Lock>,
 }
 
 pub(crate) fn run(socket: Option<&Path>, args: &DoctorArgs) -> Result<(), Failure> {
@@ -142,22 +142,22 @@ fn server_after(error: &Error) -> Server {
 fn ask(socket: Option<&Path>) -> Result<Agent, Error> {
     let client = AsyncClient::find(socket)?;
     smol::block_on(async {
-        let report: StatusReport = client.ask(&operations::status_report()).await?;
+        let status: Status = client.ask(&operations::status()).await?;
         let unready = client.ready().await.err().as_ref().map(messages::describe);
-        let problems = problems::fetch(&client, &report, unready.as_deref()).await?;
-        let latency = latency::Latency::measure(&client, &report).await?;
+        let problems = problems::fetch(&client, &status, unready.as_deref()).await?;
+        let latency = latency::Latency::measure(&client, &status).await?;
         // The history has the moment at which a link became slow as an outage.
         let mut incidents = outages::recent(&client).await;
         incidents.retain(|of| !latency.explains(of));
-        let locks = match report.status.quorum == "held" {
-            true => client.lock_reports().await.unwrap_or_default().locks,
+        let locks = match status.quorum == "held" {
+            true => client.locks().await.unwrap_or_default().locks,
             false => Vec::new(),
         };
         Ok(Agent {
             locks,
             latency,
-            loss: client.member_report(&report.status.name).await?.loss,
-            report,
+            loss: client.member(&status.name).await?.loss,
+            status,
             rings: client.ring().await?,
             alive: client.members(&[("state", "alive")]).await?.members,
             problems,
@@ -172,27 +172,24 @@ fn ask(socket: Option<&Path>) -> Result<Agent, Error> {
 /// Runs the checks for a running agent. `config` is the file given to this command; the agent may
 /// use another one, or none.
 fn of_agent(agent: &Agent, config: Option<&Path>) -> Vec<Finding> {
-    let status = &agent.report.status;
+    let status = &agent.status;
     let buddies = buddies(&agent.rings, agent.latency.longest());
     let unheard = buddies.iter().any(|finding| finding.grade == Grade::Fail);
     let mut findings = vec![agent::answers(status, &agent.socket.display().to_string())];
     findings.extend(agent.loss.as_ref().map(problems::own_loss));
-    findings.extend(problems::check(&agent.problems, &agent.report));
+    findings.extend(problems::check(&agent.problems, status));
     let zoned = agent
         .alive
         .iter()
         .filter_map(|of| Some((&of.name, of.tags.get("zone")?)));
     findings.extend(zones::check(&status.voters, zoned));
-    let differences = agent.report.timing_differences.iter();
+    let differences = status.timing_differences.iter();
     let advice = "the highest value among the members applies, and slows every failover. Lower it \
                   on that member; or, if it is intended, set it here too. Then run `muster reload`";
     findings.extend(differences.map(|text| Finding::warn("timing", text, advice)));
-    findings.extend(agent::outages(&agent.report));
-    findings.extend(outages::check(
-        &agent.incidents,
-        agent.report.outage_tolerance_ms,
-    ));
-    findings.extend(agent.latency.check(&agent.report));
+    findings.extend(agent::outages(status));
+    findings.extend(outages::check(&agent.incidents, status.outage_tolerance_ms));
+    findings.extend(agent.latency.check(status));
     findings.push(agent::timers(status, unheard));
     let others = agent.rings.contacts.iter().filter_map(|other| other.addr);
     findings.extend(host::reach(status.addr.ip(), others.map(|addr| addr.ip())));
@@ -203,9 +200,9 @@ fn of_agent(agent: &Agent, config: Option<&Path>) -> Vec<Finding> {
     ));
     findings.extend(buddies);
     findings.extend(agent::drops(status));
-    findings.extend(services::check(&agent.report, &agent.services));
+    findings.extend(services::check(status, &agent.services));
     findings.extend(agent.locks.iter().filter_map(|of| {
-        let (name, until) = (&of.lock.name, of.paused_until.as_ref()?);
+        let (name, until) = (&of.name, of.paused_until.as_ref()?);
         let advice = format!(
             "when the maintenance is over, run `muster locks --resume {}`",
             messages::shell_quote(name)
@@ -223,7 +220,7 @@ fn of_agent(agent: &Agent, config: Option<&Path>) -> Vec<Finding> {
     });
     let address = OwnAddress::of_agent(status, &agent.alive);
     findings.extend(seeds::check(&seeds.collect::<Vec<_>>(), &address));
-    let server = match agent.report.read_restricted {
+    let server = match status.read_restricted {
         true => Server::Restricted,
         false => Server::Open,
     };

@@ -8,13 +8,13 @@ use muster_client::{AsyncClient, Error};
 use super::finding::Finding;
 use crate::cli::commands::status::FaultTolerance;
 use crate::problems::TroubledMember;
-use crate::shapes::{Loss, StatusReport};
+use crate::shapes::{Loss, Status};
 use crate::{history, problems};
 
 /// An earlier release has no such list, so the same rules are applied to what it reports.
 pub(super) async fn fetch(
     client: &AsyncClient,
-    report: &StatusReport,
+    status: &Status,
     unready: Option<&str>,
 ) -> Result<OpenProblems, Error> {
     if let Ok(open) = client.problems().await {
@@ -22,13 +22,13 @@ pub(super) async fn fetch(
     }
     let gone = client.members(&[("state", "unreachable,dead")]).await?;
     let gone: Vec<_> = (gone.members.into_iter())
-        .filter(|member| !report.removed.contains(&member.name))
+        .filter(|member| !status.removed.contains(&member.name))
         .map(|member| TroubledMember {
-            report: member.into(),
+            member,
             is_rejoining: false,
         })
         .collect();
-    let mut all = problems::of_agent(report, unready);
+    let mut all = problems::of_agent(status, unready);
     all.extend(problems::of_members(
         &gone,
         history::millis_of(SystemTime::now()),
@@ -37,8 +37,8 @@ pub(super) async fn fetch(
 }
 
 /// Only a problem that keeps this host from working is a failure.
-pub(super) fn check(open: &OpenProblems, report: &StatusReport) -> Vec<Finding> {
-    let (status, tolerance) = (&report.status, FaultTolerance::of(report));
+pub(super) fn check(open: &OpenProblems, status: &Status) -> Vec<Finding> {
+    let tolerance = FaultTolerance::of(status);
     let voters = tolerance.map(|of| {
         let hint = if of.full == 0 {
             "; tolerating a failure needs three voters"
@@ -49,7 +49,7 @@ pub(super) fn check(open: &OpenProblems, report: &StatusReport) -> Vec<Finding> 
     });
     let checks = [
         ("address", None),
-        ("cluster", Some(problems::describe_membership(report))),
+        ("cluster", Some(problems::describe_membership(status))),
         ("voters", voters),
         // An agent that is still waiting to join does not know which members are missing.
         (

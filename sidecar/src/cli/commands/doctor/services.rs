@@ -6,12 +6,12 @@ use muster_client::shapes::Services;
 use super::finding::Finding;
 use crate::cli::commands::services;
 use crate::cli::output::messages;
-use crate::shapes::StatusReport;
+use crate::shapes::Status;
 
 /// Reports nothing for a cluster that does not use services.
-pub(super) fn check(report: &StatusReport, all: &Result<Services, Error>) -> Vec<Finding> {
+pub(super) fn check(status: &Status, all: &Result<Services, Error>) -> Vec<Finding> {
     let mut findings = Vec::new();
-    if report.draining {
+    if status.draining {
         let advice = "when its maintenance is over, run `muster drain --off`";
         findings.push(Finding::warn(
             "services",
@@ -19,7 +19,7 @@ pub(super) fn check(report: &StatusReport, all: &Result<Services, Error>) -> Vec
             advice,
         ));
     }
-    let listeners = [("DNS", report.dns), ("Consul's API", report.consul_http)];
+    let listeners = [("DNS", status.dns), ("Consul's API", status.consul_http)];
     let listeners = listeners
         .iter()
         .filter_map(|(name, addr)| Some(format!("; {name} at {}", (*addr)?)));
@@ -35,8 +35,8 @@ pub(super) fn check(report: &StatusReport, all: &Result<Services, Error>) -> Vec
         }
     };
     let endpoints = || all.iter().flat_map(|service| &service.endpoints);
-    let own = || endpoints().filter(|endpoint| endpoint.member == report.status.name);
-    if !report.draining && own().any(|endpoint| endpoint.reason == "member-draining") {
+    let own = || endpoints().filter(|endpoint| endpoint.member == status.name);
+    if !status.draining && own().any(|endpoint| endpoint.reason == "member-draining") {
         let found = "a client of Consul's API has put this member into maintenance";
         findings.push(Finding::warn(
             "services",
@@ -70,8 +70,8 @@ pub(super) fn check(report: &StatusReport, all: &Result<Services, Error>) -> Vec
         };
         findings.push(Finding::warn("services", found, advice));
     }
-    for endpoint in own()
-        .filter(|endpoint| endpoint.address.is_loopback() && !report.status.addr.ip().is_loopback())
+    for endpoint in
+        own().filter(|endpoint| endpoint.address.is_loopback() && !status.addr.ip().is_loopback())
     {
         let found = format!(
             "{} is published at {}, which other hosts cannot reach",

@@ -68,8 +68,8 @@ pub(crate) async fn run(client: &AsyncClient, args: &ExplainArgs) -> Result<(), 
     };
     // This comes first, because it makes the agent fetch the evidence that it lacks.
     let incidents = history::latest(client, ("member", name)).await;
-    let (evidence, report) = match client.evidence(name).await {
-        Ok(evidence) => (evidence, client.member_report(name).await.ok()),
+    let (evidence, member) = match client.evidence(name).await {
+        Ok(evidence) => (evidence, client.member(name).await.ok()),
         // A known member without evidence is a valid result. An unknown member is an error.
         Err(Error::Refused(problem)) if problem.word() == "no-evidence" => {
             let nothing = Evidence {
@@ -78,11 +78,11 @@ pub(crate) async fn run(client: &AsyncClient, args: &ExplainArgs) -> Result<(), 
                 hearing: None,
                 cases: Vec::new(),
             };
-            (nothing, Some(client.member_report(name).await?))
+            (nothing, Some(client.member(name).await?))
         }
         Err(error) => return Err(error.into()),
     };
-    let (member, loss) = report.map_or((None, None), |report| (Some(report.member), report.loss));
+    let loss = member.as_ref().and_then(|member| member.loss.clone());
     match args.output.output {
         Format::Json => print_json(&Explanation { evidence, loss }),
         Format::Table => {
@@ -98,7 +98,7 @@ pub(crate) async fn run(client: &AsyncClient, args: &ExplainArgs) -> Result<(), 
                 lines.insert(1, UNSEEN.to_owned());
             }
             if let Some((member, us)) = member.as_ref().and_then(|of| Some((of, of.rtt_us?)))
-                && let Some(ms) = client.status_report().await?.outage_tolerance_ms
+                && let Some(ms) = client.status().await?.outage_tolerance_ms
                 && let Some(line) = slow::link_line(
                     &member.state,
                     Duration::from_micros(us),

@@ -19,7 +19,7 @@ use smol::Timer;
 use crate::cli::Failure;
 use crate::cli::output::messages::describe;
 use crate::cli::output::{names, print_line};
-use crate::shapes::{Key, KeyMember, Keys, StatusReport};
+use crate::shapes::{Key, KeyMember, Keys, Status};
 
 /// The interval at which the members are polled.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -334,11 +334,11 @@ impl Rotation {
                 ends.join(", ")
             ),
         })?;
-        let report: StatusReport = client.ask(&operations::status_report()).await?;
-        if !report.keys_kept_for.is_empty() {
+        let status: Status = client.ask(&operations::status()).await?;
+        if !status.keys_kept_for.is_empty() {
             print_line(format!(
                 "That ends earlier, once these have returned or `muster remove` has retired them: {}.",
-                names(report.keys_kept_for.iter().map(String::as_str))
+                names(status.keys_kept_for.iter().map(String::as_str))
             ))?;
         }
         Ok(None)

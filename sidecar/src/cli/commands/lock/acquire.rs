@@ -4,7 +4,7 @@ use std::ffi::OsStr;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use muster_client::shapes::StatusReport;
+use muster_client::shapes::Status;
 use muster_client::{AsyncClient, Error, WantedLock};
 use muster_swim::limits::FAILURE_BYTES;
 use smol::Timer;
@@ -99,11 +99,11 @@ async fn request(
     loop {
         if let Some(cron) = cron.filter(|_| needs_settings)
             && let Ok(client) = AsyncClient::find(socket)
-            && let Ok(report) = client.status_report().await
+            && let Ok(status) = client.status().await
         {
             waiting.has_seen_agent = true;
-            cron.note_settings(&report);
-            if !commits_runs(&report) {
+            cron.note_settings(&status);
+            if !commits_runs(&status) {
                 return Err(NotAcquired::Refused(AGENT_WITHOUT_RUNS.into()));
             }
             waiting.answer_by = Some(since + cron.patience());
@@ -166,8 +166,8 @@ async fn request(
 }
 
 /// Whether the agent knows the requests of cron jobs. Only they keep a job from running twice.
-fn commits_runs(report: &StatusReport) -> bool {
-    report.longest_lease_ms.is_some() && !report.status.version.starts_with("0.5.")
+fn commits_runs(status: &Status) -> bool {
+    status.longest_lease_ms.is_some() && !status.version.starts_with("0.5.")
 }
 
 #[derive(Default)]
@@ -245,8 +245,8 @@ impl Waiting {
         }
         let client = AsyncClient::find(socket)?;
         // With `--locks`, the coordinator passes the request over.
-        let check = async || match client.status_report().await {
-            Ok(report) if report.draining && !report.draining_locks => {
+        let check = async || match client.status().await {
+            Ok(status) if status.draining && !status.draining_locks => {
                 Err(Failed::PassedOver(DRAINED.to_owned()))
             }
             Ok(_) | Err(_) => Ok(()),
@@ -293,7 +293,7 @@ impl Waiting {
         let mut lines = match asking.lock_lines(&wanted).await {
             Err(error) if has_terms && error.is_problem("invalid-request") => {
                 // That field came with the same release as these options.
-                return Err(match client.status_report().await?.longest_lease_ms {
+                return Err(match client.status().await?.longest_lease_ms {
                     Some(_) => error.into(),
                     None => Failed::EarlierAgent,
                 });

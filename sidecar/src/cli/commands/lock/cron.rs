@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use muster_client::operations::{self, Operation};
-use muster_client::shapes::StatusReport;
+use muster_client::shapes::Status;
 use muster_client::{AsyncClient, Error};
 use smol::Timer;
 use smol::future::or;
@@ -61,9 +61,9 @@ impl Cron<'_> {
         self.patience.get() + extra.unwrap_or_default()
     }
 
-    pub(super) fn note_settings(&self, report: &StatusReport) {
-        let tolerance = report.outage_tolerance_ms.unwrap_or_default();
-        let delay = Duration::from_millis(tolerance + report.longest_lease_ms.unwrap_or(tolerance));
+    pub(super) fn note_settings(&self, status: &Status) {
+        let tolerance = status.outage_tolerance_ms.unwrap_or_default();
+        let delay = Duration::from_millis(tolerance + status.longest_lease_ms.unwrap_or(tolerance));
         self.patience
             .set(self.patience.get().max(UNDECIDED + delay));
     }
@@ -160,8 +160,8 @@ impl Cron<'_> {
     pub(super) async fn report_skip(&self, socket: Option<&Path>) -> Option<()> {
         let (due, client) = (self.due?, AsyncClient::find(socket).ok()?);
         let report = async {
-            let request = operations::lock_report(self.name);
-            let lock = retry(&client, request).await.ok()?.lock;
+            let request = operations::held_lock(self.name);
+            let lock = retry(&client, request).await.ok()?;
             let since = humantime::parse_rfc3339(&lock.since?).ok()?;
             let held_for = since.elapsed().ok()?;
             if held_for.saturating_sub(since_boot().saturating_sub(due)) <= self.min_hold {

@@ -69,17 +69,12 @@ pub(crate) async fn run(client: &AsyncClient, args: &MembersArgs) -> Result<(), 
         .iter()
         .map(|(key, value)| (&**key, &**value))
         .collect();
-    let answer = client.member_reports(&filter).await?;
+    let answer = client.members(&filter).await?;
     match args.output.output {
         Format::Json => print_json(&answer),
         Format::Table => {
             let style = Style::of_stdout();
-            let members: Vec<_> = answer
-                .members
-                .into_iter()
-                .map(|report| report.member)
-                .collect();
-            print_lines(&table(&members, SystemTime::now(), style).lines(style))?;
+            print_lines(&table(&answer.members, SystemTime::now(), style).lines(style))?;
             let status: Status = client.ask(&operations::status()).await?;
             if status.quorum == "lost" {
                 notice!(

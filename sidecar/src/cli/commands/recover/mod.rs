@@ -11,7 +11,7 @@ use crate::cli::output::messages;
 use crate::cli::output::table::{Cell, Style, Table, Tone, printable};
 use crate::cli::output::{print_line, print_lines, tone_of};
 use crate::settings::human;
-use crate::shapes::{Member, Status, StatusReport};
+use crate::shapes::{Member, Status};
 
 const EXAMPLES: &str = "\
 Use this only if a majority of the voters is permanently lost, for example with their disks. The
@@ -56,11 +56,8 @@ fn parse_wait(text: &str) -> Result<Duration, &'static str> {
 }
 
 pub(crate) async fn run(client: &AsyncClient, args: &RecoverArgs) -> Result<(), Failure> {
-    let report: StatusReport = client.ask(&operations::status_report()).await?;
-    let (status, known) = (
-        report.status,
-        report.longest_lease_ms.map(Duration::from_millis),
-    );
+    let status: Status = client.ask(&operations::status()).await?;
+    let known = status.longest_lease_ms.map(Duration::from_millis);
     if let Some(known) = known.filter(|known| args.wait.is_some_and(|wait| wait < *known)) {
         return Err(Failure::Message(format!(
             "nothing was changed: earlier leases may last {}; give at least that with --wait, or \

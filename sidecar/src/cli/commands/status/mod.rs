@@ -10,9 +10,7 @@ use crate::cli::output::table::{Style, Tone, printable};
 use crate::cli::output::{Format, names, print_json, print_lines, short_duration, tone_of};
 use crate::cli::{Failure, OutputArgs};
 use crate::problems::{SLOW_DISK_ADVICE, describe_slow_disk};
-use crate::shapes::{
-    CONFLICT_ADVICE, Dropped, STATES, Seed, Status, StatusReport, describe_conflict,
-};
+use crate::shapes::{CONFLICT_ADVICE, Dropped, STATES, Seed, Status, describe_conflict};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -44,16 +42,15 @@ pub(crate) async fn run(client: &AsyncClient, args: &StatusArgs) -> Result<(), F
     if args.alive {
         return Ok(client.healthy().await?);
     }
-    let report: StatusReport = client.ask(&operations::status_report()).await?;
+    let status: Status = client.ask(&operations::status()).await?;
     match args.output.output {
-        Format::Json => print_json(&report),
-        Format::Table => print_lines(&status_lines(&report, Style::of_stdout())),
+        Format::Json => print_json(&status),
+        Format::Table => print_lines(&status_lines(&status, Style::of_stdout())),
     }
 }
 
 /// Formats the status as a title followed by one labelled row per fact.
-fn status_lines(report: &StatusReport, style: Style) -> Vec<String> {
-    let status = &report.status;
+fn status_lines(status: &Status, style: Style) -> Vec<String> {
     let name = style.paint(&printable(&status.name), Tone::Strong);
     let title = format!(
         "{name} at {} in cluster {}",
@@ -68,11 +65,11 @@ fn status_lines(report: &StatusReport, style: Style) -> Vec<String> {
         ));
     };
     fact("phase", format!("{}, {}", status.lifecycle, status.role));
-    if report.draining_locks {
+    if status.draining_locks {
         let text = "drained: they move away, and its waiters are passed over";
         fact("locks", style.paint(text, Tone::Warning));
     }
-    if report.draining {
+    if status.draining {
         fact(
             "services",
             style.paint(
@@ -89,22 +86,22 @@ fn status_lines(report: &StatusReport, style: Style) -> Vec<String> {
         fact("waits", style.paint(&printable(awaited), Tone::Warning));
     }
     fact("quorum", quorum(status, style));
-    if let Some(tolerance) = FaultTolerance::of(report) {
+    if let Some(tolerance) = FaultTolerance::of(status) {
         let text = tolerance.to_string();
         match tolerance.is_reduced() {
             true => fact("tolerance", style.paint(&text, Tone::Warning)),
             false => fact("tolerance", text),
         }
     }
-    for difference in &report.timing_differences {
+    for difference in &status.timing_differences {
         fact("timing", printable(difference));
     }
-    for warning in &report.tolerance_warnings {
+    for warning in &status.tolerance_warnings {
         fact("timing", style.paint(&printable(warning), Tone::Warning));
     }
     fact("coordinator", coordinator(status));
     fact("view", view(status));
-    if let Some(conflict) = describe_conflict(report) {
+    if let Some(conflict) = describe_conflict(status) {
         let text = format!("{conflict}; {CONFLICT_ADVICE}");
         fact("conflict", style.paint(&text, Tone::Bad));
     }
@@ -112,14 +109,14 @@ fn status_lines(report: &StatusReport, style: Style) -> Vec<String> {
         let text = "a write to the data directory failed; this member does not vote until the disk \
             works again (see its log)";
         fact("storage", style.paint(text, Tone::Bad));
-    } else if let Some(save) = report.slow_save_ms {
+    } else if let Some(save) = status.slow_save_ms {
         let text = format!("{}; {SLOW_DISK_ADVICE}", describe_slow_disk(save));
         fact("storage", style.paint(&text, Tone::Warning));
     }
     fact("members", counts(status, style));
     fact("health", health(status.health, style));
-    match report.cluster_version {
-        Some(number) if report.downgrade_held => {
+    match status.cluster_version {
+        Some(number) if status.downgrade_held => {
             let text = format!("version {number}, held until `muster downgrade --cancel`");
             fact("cluster", style.paint(&text, Tone::Warning));
         }
@@ -177,9 +174,8 @@ pub(crate) struct FaultTolerance {
 }
 
 impl FaultTolerance {
-    pub(crate) fn of(report: &StatusReport) -> Option<FaultTolerance> {
-        let status = &report.status;
-        let now = report.fault_tolerance.filter(|_| status.quorum == "held")?;
+    pub(crate) fn of(status: &Status) -> Option<FaultTolerance> {
+        let now = status.fault_tolerance.filter(|_| status.quorum == "held")?;
         let full = status.voters.len().saturating_sub(1) as u64 / 2;
         Some(FaultTolerance { now, full })
     }

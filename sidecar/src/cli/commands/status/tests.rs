@@ -20,7 +20,7 @@ fn status() -> Status {
 #[test]
 fn status_shows_identity_quorum_and_counters() {
     assert_eq!(
-        status_lines(&status().into(), Style::PLAIN),
+        status_lines(&status(), Style::PLAIN),
         [
             "n1 at 127.0.0.1:7946 in cluster dev",
             "  phase       member, voter",
@@ -50,7 +50,7 @@ fn health_describes_only_the_agent_when_the_quorum_is_lost() {
         health: 0,
         ..status()
     };
-    let lines = status_lines(&lost.into(), Style::PLAIN);
+    let lines = status_lines(&lost, Style::PLAIN);
     assert_eq!(lines[6], "  health      this agent is responsive");
 }
 
@@ -65,7 +65,7 @@ fn forming_cluster_shows_no_coordinator_and_no_view() {
         epoch: 0,
         ..status()
     };
-    let lines = status_lines(&forming.into(), Style::PLAIN);
+    let lines = status_lines(&forming, Style::PLAIN);
     assert_eq!(
         lines[2..5],
         [
@@ -85,7 +85,7 @@ fn status_shows_lost_quorum_conflict_and_storage_failure() {
         memory_failed: true,
         ..status()
     };
-    let lines = status_lines(&lost.into(), Style::PLAIN);
+    let lines = status_lines(&lost, Style::PLAIN);
     assert_eq!(lines[3], "  coordinator none; the last epoch was 3");
     assert_eq!(
         lines[5..7],

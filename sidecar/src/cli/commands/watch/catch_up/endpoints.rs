@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 
-use muster_client::shapes::{Endpoint, EndpointEvent, EndpointRun, HistoryRecord, ResetReport};
+use muster_client::shapes::{Endpoint, EndpointEvent, EndpointRun, HistoryRecord};
 
 use crate::history::{Millis, parse_time};
 use crate::shapes::{Details, Event, Member, Reset};
@@ -71,10 +71,10 @@ impl Endpoints {
 
     pub(super) fn on_list(
         &mut self,
-        report: &ResetReport,
+        list: &Reset,
         history: &[HistoryRecord],
     ) -> Vec<EndpointEvent> {
-        let (Some(runs), list) = (&report.endpoints, &report.reset) else {
+        let Some(runs) = &list.endpoints else {
             return Vec::new();
         };
         let now = parse_time(&list.time).unwrap_or(self.known_until);
@@ -95,7 +95,7 @@ impl Endpoints {
         for (key, run) in std::mem::take(&mut self.running) {
             let cause = match present.get(&key) {
                 Some(next) => cause_of_replacement(&run, next, &missed),
-                None if report.settling => {
+                None if list.settling => {
                     self.is_unsettled = true;
                     None
                 }
@@ -230,6 +230,7 @@ fn member_of(name: &str, list: &Reset) -> Member {
         voter: false,
         is_self: false,
         rtt_us: None,
+        loss: None,
     })
 }
 

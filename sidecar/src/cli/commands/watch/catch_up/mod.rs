@@ -12,7 +12,7 @@ mod verdicts;
 
 use std::time::{Duration, Instant, SystemTime};
 
-use muster_client::shapes::{HistoryRecord, ResetReport};
+use muster_client::shapes::{HistoryRecord, Reset};
 use muster_client::{AsyncClient, Message};
 use serde::Serialize;
 
@@ -146,19 +146,19 @@ impl CatchUp {
         message: Message,
         client: &AsyncClient,
     ) -> Result<Vec<Message>, Failure> {
-        let report: ResetReport = serde_json::from_str(&message.data).map_err(|error| {
+        let list: Reset = serde_json::from_str(&message.data).map_err(|error| {
             Failure::Message(format!(
                 "cannot read the agent's member list: {error}; use the agent's release of muster"
             ))
         })?;
         let is_first = !std::mem::replace(&mut self.has_list, true);
-        let (list, mut history) = (&report.reset, Vec::new());
+        let mut history = Vec::new();
         if !is_first {
             notice!("catching up with the member list of view {}", list.view);
             history = self.fetch_verdicts(client).await;
         }
-        let changes = self.tracker.on_list(list, &self.verdicts, Instant::now());
-        let of_endpoints = self.endpoints.on_list(&report, &history);
+        let changes = self.tracker.on_list(&list, &self.verdicts, Instant::now());
+        let of_endpoints = self.endpoints.on_list(&list, &history);
         match self.tracker.is_settled() && self.endpoints.is_settled() {
             true => (self.recheck_at, self.recheck_interval) = (None, Duration::ZERO),
             false => self.plan_recheck(),
