@@ -3,6 +3,9 @@
 use std::collections::BTreeMap;
 
 use muster_client::Message;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde::de::value::StrDeserializer;
 use serde_json::Value;
 
 use crate::handles::live::{Endpoint, Endpoints};
@@ -10,7 +13,8 @@ use crate::text::Text;
 
 /// The type of an event. The numbers are stable, and more may be added.
 #[repr(C)]
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub enum EventKind {
     /// A type that this version does not know. `muster_event_type` returns its name.
     Other = 0,
@@ -59,7 +63,8 @@ pub enum EventKind {
 
 /// A member's state, as the local agent sees it. The numbers are stable, and more may be added.
 #[repr(C)]
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub enum State {
     /// A state that this version does not know.
     Other = 0,
@@ -80,7 +85,8 @@ pub enum State {
 /// The cluster's agreed decision about an instance of a member. The numbers are stable, and more
 /// may be added.
 #[repr(C)]
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub enum Verdict {
     /// There is no verdict yet.
     None = 0,
@@ -165,7 +171,7 @@ impl Event {
         let document: Value =
             serde_json::from_str(data).map_err(|error| format!("it is not JSON ({error})"))?;
         let type_name = text(&document, "type")?;
-        let kind = kind_of(type_name.as_str());
+        let kind = variant(type_name.as_str()).unwrap_or(EventKind::Other);
         let member = &document["member"];
         let member = (!member.is_null()).then(|| Member::parse(member));
         let is_reset = kind == EventKind::Reset;
@@ -212,9 +218,12 @@ impl Member {
             addr: text(document, "addr")?,
             instance: number(document, "instance")?,
             incarnation: number(document, "incarnation")?,
-            state: state_of(state_name.as_str()),
+            state: variant(state_name.as_str()).unwrap_or(State::Other),
             state_name,
-            verdict: verdict_of(document["verdict"].as_str()),
+            verdict: match document["verdict"].as_str() {
+                Some(name) => variant(name).unwrap_or(Verdict::Other),
+                None => Verdict::None,
+            },
             view: number(document, "view")?,
             since: text(document, "since")?,
             zone: document["zone"].as_str().map(Text::new),
@@ -289,50 +298,7 @@ fn details(document: &Value) -> BTreeMap<String, Text> {
     shown.collect()
 }
 
-fn kind_of(type_name: &str) -> EventKind {
-    match type_name {
-        "member-suspect" => EventKind::MemberSuspect,
-        "member-unreachable" => EventKind::MemberUnreachable,
-        "member-reachable" => EventKind::MemberReachable,
-        "member-degraded" => EventKind::MemberDegraded,
-        "member-up" => EventKind::MemberUp,
-        "member-dead" => EventKind::MemberDead,
-        "member-left" => EventKind::MemberLeft,
-        "member-updated" => EventKind::MemberUpdated,
-        "app-up" => EventKind::AppUp,
-        "app-down" => EventKind::AppDown,
-        "app-health" => EventKind::AppHealth,
-        "coordinator-changed" => EventKind::CoordinatorChanged,
-        "quorum-lost" => EventKind::QuorumLost,
-        "quorum-regained" => EventKind::QuorumRegained,
-        "self-removed" => EventKind::SelfRemoved,
-        "self-readmitted" => EventKind::SelfReadmitted,
-        "reset" => EventKind::Reset,
-        "endpoint-listed" => EventKind::EndpointListed,
-        "endpoint-unlisted" => EventKind::EndpointUnlisted,
-        "endpoint-ended" => EventKind::EndpointEnded,
-        _ => EventKind::Other,
-    }
-}
-
-fn state_of(type_name: &str) -> State {
-    match type_name {
-        "alive" => State::Alive,
-        "suspect" => State::Suspect,
-        "degraded" => State::Degraded,
-        "unreachable" => State::Unreachable,
-        "left" => State::Left,
-        "dead" => State::Dead,
-        _ => State::Other,
-    }
-}
-
-fn verdict_of(type_name: Option<&str>) -> Verdict {
-    match type_name {
-        None => Verdict::None,
-        Some("up") => Verdict::Up,
-        Some("dead") => Verdict::Dead,
-        Some("left") => Verdict::Left,
-        Some(_) => Verdict::Other,
-    }
+/// The variant with this name in the API, if this version knows it.
+fn variant<T: DeserializeOwned>(name: &str) -> Option<T> {
+    T::deserialize(StrDeserializer::<serde_json::Error>::new(name)).ok()
 }
