@@ -2066,8 +2066,8 @@ int32_t muster_attached_fd(const muster_attached *attached);
 uint64_t muster_attached_attachment(const muster_attached *attached);
 
 /*
- Returns the opaque ID with which the app was attached, which is empty if the agent was of a
- release before 0.6. It is valid until the handle is freed. A program that you start writes
+ Returns the opaque ID with which the app was attached, which is empty if the app ended
+ immediately. It is valid until the handle is freed. A program that you start writes
  this app's ledger with `MUSTER_SOCKET`, `MUSTER_APP` and this as `MUSTER_APP_ID` in its
  environment.
  */

@@ -18,12 +18,6 @@ use crate::text::{Content, Text};
 /// never blocks and C only has to poll for readability. The agent's own limit is lower.
 const REQUEST_BYTES: usize = 128 * 1024;
 
-/// The timeout for reading the agent's version for a version mismatch error.
-const VERSION_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// The problem type for a path that the agent does not have.
-const NO_SUCH_ROUTE: &str = "urn:muster:problem:no-such-route";
-
 /// A client of one agent. It is thread-safe and usable after a fork.
 #[derive(Debug)]
 pub struct Client {
@@ -102,11 +96,10 @@ impl Client {
         request: &Request<'_>,
         timeout: Duration,
     ) -> Result<Response, Failure> {
-        let answered = self.request(request, timeout);
-        answered.map_err(|failure| match &failure.problem {
-            Some(problem) if problem.kind == NO_SUCH_ROUTE => self.unreadable(&failure.message),
-            Some(_) | None => failure,
-        })
+        check(request)?;
+        let answer = self.within(timeout).request(request);
+        let answer = answer.map_err(|error| self.agent.with_agent_version(error))?;
+        Ok(Response::new(answer))
     }
 
     /// Parses a response that must be JSON.
@@ -124,8 +117,13 @@ impl Client {
 
     /// The error for a response that this version of the library does not understand.
     pub(crate) fn unreadable(&self, reason: impl std::fmt::Display) -> Failure {
-        let version = self.within(VERSION_TIMEOUT).version().ok();
-        Failure::other_version(self.agent.socket(), version.as_deref(), reason)
+        let error = Error::OtherVersion {
+            socket: self.agent.socket().to_owned(),
+            agent: None,
+            reason: reason.to_string(),
+            problem: None,
+        };
+        self.agent.with_agent_version(error).into()
     }
 }
 

@@ -166,6 +166,7 @@ impl From<Error> for Failure {
         let status = match &error {
             Error::NoAgent(attempts) => status_of(attempts),
             Error::NotMuster { .. } => Status::NotMuster,
+            Error::OtherVersion { .. } if error.unsupported_agent().is_some() => Status::Version,
             Error::OtherVersion {
                 socket,
                 agent,

@@ -139,17 +139,6 @@ impl Client {
         self.timeout
     }
 
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_patience(self, timeout: Duration) -> Client {
-        self.with_timeout(timeout)
-    }
-
-    #[doc(hidden)]
-    pub fn patience(&self) -> Duration {
-        self.timeout()
-    }
-
     /// Sends any request of the HTTP API, which `GET /v1/openapi.json` describes.
     pub fn request(&self, request: &Request<'_>) -> Result<Response, Error> {
         self.send(request, self.timeout)
@@ -161,6 +150,19 @@ impl Client {
         let answer = self.send(operation.request(), timeout);
         let read = answer.and_then(|answer| operation.read(&answer, &self.socket));
         read.map_err(|error| self.with_agent_version(error))
+    }
+
+    /// Looks up the agent's version if that may explain the error, which can take two seconds. The
+    /// other blocking methods do this by themselves, but [`request`](Client::request) does not.
+    pub fn with_agent_version(&self, error: Error) -> Error {
+        let error = error.of_own_request(&self.socket);
+        if !error.needs_agent_version() {
+            return error;
+        }
+        let operation = operations::version();
+        let answer = self.send(operation.request(), VERSION_TIMEOUT);
+        let version = answer.and_then(|answer| operation.read(&answer, &self.socket));
+        error.with_agent(self.socket(), version.ok())
     }
 
     /// Sends a request without blocking, for your own event loop. Returns `None` if the agent
@@ -222,18 +224,6 @@ impl Client {
     fn send(&self, request: &Request<'_>, timeout: Duration) -> Result<Response, Error> {
         let mut exchange = Exchange::new(&self.socket, request).in_pool(&self.pool);
         finish(&mut exchange, timeout)
-    }
-
-    /// Adds the agent's version to an error that indicates a version mismatch.
-    fn with_agent_version(&self, error: Error) -> Error {
-        let error = error.of_own_request(&self.socket);
-        if !matches!(error, Error::OtherVersion { .. }) {
-            return error;
-        }
-        let operation = operations::version();
-        let answer = self.send(operation.request(), VERSION_TIMEOUT);
-        let version = answer.and_then(|answer| operation.read(&answer, &self.socket));
-        error.with_agent(version.ok())
     }
 }
 

@@ -10,6 +10,13 @@ use rustix::io::Errno;
 use crate::http::Head;
 use crate::shapes::Problem;
 
+/// The oldest release of the agent that this crate works with.
+///
+/// ```
+/// assert_eq!(muster_client::OLDEST_AGENT, "0.7");
+/// ```
+pub const OLDEST_AGENT: &str = "0.7";
+
 /// The media type of a problem document.
 const PROBLEM: &str = "application/problem+json";
 
@@ -52,7 +59,7 @@ pub enum Error {
         agent: Option<String>,
         /// What is wrong with the response.
         reason: String,
-        /// The agent's error, if it lacks the requested route.
+        /// The agent's error, if it lacks the requested route or parameter.
         problem: Option<Box<Problem>>,
     },
     /// The connection closed before the response was complete, or a lock or app that depended on it
@@ -158,6 +165,14 @@ impl Error {
     /// call is then safe to repeat. For a call with a key, an earlier attempt may have run.
     pub fn is_not_done(&self) -> bool {
         self.is_problem("lock-free") || self.is_problem("no-coordinator")
+    }
+
+    /// The agent's version, if the request failed and that is older than [`OLDEST_AGENT`].
+    pub fn unsupported_agent(&self) -> Option<&str> {
+        let Error::OtherVersion { agent, .. } = self else {
+            return None;
+        };
+        agent.as_deref().filter(|version| is_unsupported(version))
     }
 
     /// Whether a handle retries. Before its first connection, a lack of access is a mistake.
@@ -267,12 +282,30 @@ impl Error {
         }
     }
 
-    /// Adds the agent's version to a version mismatch.
-    pub(crate) fn with_agent(mut self, version: Option<String>) -> Error {
+    /// Whether the agent's version may explain the error. An agent that is too old rejects the
+    /// parameters that it does not know as invalid.
+    pub(crate) fn needs_agent_version(&self) -> bool {
+        matches!(self, Error::OtherVersion { .. }) || self.is_problem("invalid-request")
+    }
+
+    /// Adds the agent's version to a version mismatch. A rejection by an agent that is too old
+    /// becomes one.
+    pub(crate) fn with_agent(mut self, socket: &Path, version: Option<String>) -> Error {
         if let Error::OtherVersion { agent, .. } = &mut self {
             *agent = version;
+            return self;
         }
-        self
+        match self {
+            Error::Refused(problem) if version.as_deref().is_some_and(is_unsupported) => {
+                Error::OtherVersion {
+                    socket: socket.to_owned(),
+                    agent: version,
+                    reason: refused(&problem),
+                    problem: Some(problem),
+                }
+            }
+            other => other,
+        }
     }
 }
 
@@ -350,9 +383,23 @@ fn no_agent(attempts: &[Attempt]) -> String {
     )
 }
 
+fn is_unsupported(version: &str) -> bool {
+    let release = |version: &str| -> Option<(u64, u64)> {
+        let mut numbers = version.split('.').map(str::parse::<u64>);
+        numbers.next()?.ok().zip(numbers.next()?.ok())
+    };
+    release(version).is_some_and(|found| Some(found) < release(OLDEST_AGENT))
+}
+
 fn other_version(socket: &Path, agent: Option<&str>, reason: &str) -> String {
     let (socket, own) = (socket.display(), env!("CARGO_PKG_VERSION"));
     let agent = match agent {
+        Some(version) if is_unsupported(version) => {
+            return format!(
+                "the agent at {socket} runs version {version}, but this library needs \
+                 {OLDEST_AGENT} or later: upgrade the agent"
+            );
+        }
         Some(version) => format!("version {version}"),
         None => "`muster status` shows its version".to_owned(),
     };

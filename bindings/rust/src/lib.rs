@@ -77,10 +77,12 @@ pub use attached::{AppEnd, Attached, AttachmentState};
 pub use calls::consumer::Consumer;
 pub use calls::{Call, Inbox, Outcome, Outcomes};
 pub use client::Client;
-pub use error::{Attempt, Error};
+pub use error::{Attempt, Error, OLDEST_AGENT};
 pub use events::feed::News;
+pub use events::sse::{Message, StreamData};
 pub use events::{Events, EventsWaker, Waited};
 pub use http::Request;
+pub use http::uri::percent_encoded;
 pub use lines::loss::LossReason;
 pub use lines::{Line, PendingLines};
 pub use live::LiveList;
@@ -98,15 +100,6 @@ pub use started::{PendingCall, PendingOperation};
 pub use transport::cancel::Canceller;
 pub use transport::pending::{Pending, Response};
 pub use transport::socket_paths::socket_candidates;
-// Public only for `muster_sidecar::cli::sse`.
-#[doc(hidden)]
-pub use events::sse::Parser;
-pub use events::sse::{Message, StreamData};
-pub use http::uri::percent_encoded;
-
-// Earlier names.
-#[doc(hidden)]
-pub use {operations as question, operations::Operation as Question};
 
 /// Runs the README's examples as doctests.
 #[cfg(all(doctest, feature = "async"))]

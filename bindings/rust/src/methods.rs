@@ -115,7 +115,7 @@ methods! {
     fn ring() -> Rings { operations::ring() }
 
     /// Sets a tag on the local member. Returns the incarnation with that change, for `member_since`
-    /// on any agent, or `None` if the agent runs release 0.1.
+    /// on any agent.
     [r#"let incarnation = client.set_tag("role", "worker")"#]
     fn set_tag(key: &str, value: &str) -> Option<String> { operations::set_tag(key, value) }
 

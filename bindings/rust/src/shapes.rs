@@ -305,8 +305,7 @@ pub struct Status<S = Counters> {
     pub stats: S,
     /// How many more voters may fail before the quorum is lost. A voter that is suspected or
     /// stopped, or whose votes do not arrive, counts as failed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub fault_tolerance: Option<u64>,
+    pub fault_tolerance: u64,
     /// Present and true while this member's endpoints are unlisted by `muster drain`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub draining: bool,
@@ -323,11 +322,9 @@ pub struct Status<S = Counters> {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub consul_http: Option<SocketAddr>,
     /// The longest silence of a host that has no lasting effect, in milliseconds.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub outage_tolerance_ms: Option<u64>,
+    pub outage_tolerance_ms: u64,
     /// The `lease` setting: the longest lease of the coordinator, in milliseconds.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub lease_ms: Option<u64>,
+    pub lease_ms: u64,
     /// The values of `outage_tolerance`, `termination_grace` and `lease` that are in effect, in
     /// milliseconds. Each is the highest among the members. Since release 0.8, it also has this
     /// member's `stall_timeout` and `suspicion`, which a higher tolerance raises.
@@ -338,11 +335,9 @@ pub struct Status<S = Counters> {
     pub timing_differences: Vec<String>,
     /// The longest lease of a lock or shard that may be outstanding, in milliseconds. A recovery
     /// waits this long before it grants one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub longest_lease_ms: Option<u64>,
+    pub longest_lease_ms: u64,
     /// The open requests of local programs for locks, shards, apps and inboxes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub sessions: Option<u64>,
+    pub sessions: u64,
     /// The class of access of the client that sent `GET /v1/status`: `read`, `app` or `admin`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub access: Option<String>,
@@ -571,16 +566,6 @@ pub struct Probe {
     /// Always `ok`.
     #[cfg_attr(feature = "schema", schemars(extend("const" = "ok")))]
     pub status: Word,
-}
-
-impl Probe {
-    /// The response to a successful check. Public only for `muster_sidecar::api::model`.
-    #[doc(hidden)]
-    pub fn fine() -> Probe {
-        Probe {
-            status: "ok".into(),
-        }
-    }
 }
 
 /// An error (RFC 9457).

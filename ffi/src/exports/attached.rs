@@ -46,8 +46,8 @@ export! {
         attached.attachment()
     }
 
-    /// Returns the opaque ID with which the app was attached, which is empty if the agent was of a
-    /// release before 0.6. It is valid until the handle is freed. A program that you start writes
+    /// Returns the opaque ID with which the app was attached, which is empty if the app ended
+    /// immediately. It is valid until the handle is freed. A program that you start writes
     /// this app's ledger with `MUSTER_SOCKET`, `MUSTER_APP` and this as `MUSTER_APP_ID` in its
     /// environment.
     fn muster_attached_id(attached: Option<&Attached>) -> *const c_char {

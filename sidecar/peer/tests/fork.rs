@@ -113,8 +113,9 @@ impl Agent {
     }
 }
 
-const APP: &str = "application/x-ndjson\r\n\r\n{\"member\":\"n1\",\"name\":\"web\",\"state\":\"up\",\"attachment\":7}\n";
-const LOCK: &str = "application/x-ndjson\r\n\r\n{\"state\":\"held\",\"token\":7}\n";
+const APP: &str = "application/x-ndjson\r\nmuster-app-id: 1.7\r\n\r\n{\"member\":\"n1\",\"name\":\"web\",\"state\":\"up\",\"attachment\":7}\n";
+const LOCK: &str =
+    "application/x-ndjson\r\n\r\n{\"state\":\"held\",\"token\":7,\"grace_ms\":1000}\n";
 const INBOX: &str = "application/x-ndjson\r\n\r\n";
 const EVENTS: &str = "text/event-stream\r\n\r\n";
 
@@ -150,7 +151,6 @@ fn a_child_does_not_keep_apps_locks_inboxes_or_streams_open() {
     let (lock, second) = agent.serve(LOCK, |client| client.lock_lines(&WantedLock::new("job")));
     let (inbox, third) = agent.serve(INBOX, |client| client.inbox("stop"));
     let (events, fourth) = agent.serve(EVENTS, |client| client.watch(None, &[]));
-    // Last, because an attachment opens more connections, which `serve` would accept instead.
     let (app, first) = agent.serve(APP, |client| client.attach("web", None));
     let _child = Child::idle();
     drop((app, lock, inbox, events));
@@ -169,7 +169,6 @@ fn inherited_handles_fail_in_the_child_and_keep_working_in_the_parent() {
     let body = "application/json\r\ncontent-length: 2\r\n\r\n{}";
     let (pending, _fourth) = agent.serve(body, |client| client.begin(&request));
     let mut pending = pending.expect("the queue has room");
-    // Last, because an attachment opens more connections, which `serve` would accept instead.
     let (mut app, _first) = agent.serve(APP, |client| client.attach("web", None));
     Child::run(|| {
         assert_inherited(app.check());

@@ -70,10 +70,8 @@ pub(crate) fn of_agent(status: &Status, unready: Option<&str>) -> Vec<OpenProble
         ));
     }
     let full = status.voters.len().saturating_sub(1) as u64 / 2;
-    if let Some(now) = status
-        .fault_tolerance
-        .filter(|now| status.quorum == "held" && *now < full)
-    {
+    let now = status.fault_tolerance;
+    if status.quorum == "held" && now < full {
         let (names, voters) = (
             status.voters.join(", "),
             if now == 1 { "voter" } else { "voters" },

@@ -5,6 +5,8 @@ use crate::shapes::Status;
 
 fn found(changes: &Value, unready: Option<&str>) -> OpenProblems {
     let mut status = json!({"name":"n1","addr":"127.0.0.1:7946","instance":17,"incarnation":2,"cluster":"dev",
+        "fault_tolerance":1,"outage_tolerance_ms":2000,"lease_ms":3000,"longest_lease_ms":3000,
+        "sessions":0,
         "version":"0.1.0","view":17,"epoch":3,"coordinator":"n2","quorum":"held","role":"voter",
         "members":{"alive":1},"health":0,"lifecycle":"member","pid":99,
         "uptime_ms":1000,"digest":"00000000000000ab","seeds":[],"stats":{}});

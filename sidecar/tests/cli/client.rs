@@ -158,7 +158,7 @@ fn the_status_report_has_the_fault_tolerance() {
     client.coordinator(Some(TIMEOUT)).expect("it is elected");
     let report = client.status().expect("the status");
     assert_eq!(report.name, "n1");
-    assert_eq!(report.fault_tolerance, Some(0));
+    assert_eq!(report.fault_tolerance, 0);
     assert!(stdout(&mut agent.ask(&["status"])).contains("0 voters may fail"));
     let json = stdout(&mut agent.ask(&["status", "--output", "json"]));
     let json: serde_json::Value = serde_json::from_str(&json).expect("valid JSON");

@@ -171,7 +171,7 @@ fn fake_agent(leases: Vec<(u64, Duration)>) -> (TestDir, PathBuf) {
             let now = Duration::new(now.tv_sec as u64, now.tv_nsec as u32);
             let until = (now + lease).as_secs_f64();
             let head = "HTTP/1.1 200 OK\r\ncontent-type: application/x-ndjson\r\n\r\n";
-            let line = json!({"state": "held", "token": token, "until": until, "lease_ms": 3000});
+            let line = json!({"state": "held", "token": token, "until": until, "grace_ms": 1000});
             writeln!(stream, "{head}{line}").expect("it reads");
             given.push(stream);
         }

@@ -3,8 +3,6 @@
 //!
 //! It is compiled against the client of each release.
 
-#![allow(deprecated, reason = "it measures what programs of release 0.4 use")]
-
 use std::time::Instant;
 use std::{env, thread};
 
@@ -25,7 +23,7 @@ fn main() -> Result<(), Error> {
     })?;
     measure("a lock, whose lines the program reads", times, || {
         let mut lines = caller
-            .lock(&WantedLock::new("bench"))?
+            .lock_lines(&WantedLock::new("bench"))?
             .map_while(Result::ok);
         assert!(lines.any(|line| line.state == "held"));
         Ok(())

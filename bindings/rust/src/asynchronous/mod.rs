@@ -95,17 +95,6 @@ impl AsyncClient {
         self.0.timeout()
     }
 
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_patience(self, timeout: Duration) -> AsyncClient {
-        self.with_timeout(timeout)
-    }
-
-    #[doc(hidden)]
-    pub fn patience(&self) -> Duration {
-        self.timeout()
-    }
-
     /// Sends any request of the HTTP API, which `GET /v1/openapi.json` describes.
     pub async fn request(&self, request: &Request<'_>) -> Result<Response, Error> {
         self.send(request, self.timeout()).await
@@ -146,13 +135,6 @@ impl AsyncClient {
     ) -> Result<AsyncEvents, Error> {
         let mut events = Stream::connect(self.0.feed(since, types).with_services(services))?;
         finish_async(&mut FirstResponse(&mut events), self.timeout()).await?;
-        Ok(AsyncEvents(events, Waiter::default()))
-    }
-
-    /// Like [`events`](AsyncClient::events), but may block its thread for up to a second.
-    #[deprecated(since = "0.5.0", note = "this can block: use `events`")]
-    pub fn watch(&self, since: Option<&str>, types: &[&str]) -> Result<AsyncEvents, Error> {
-        let events = Stream::open(self.0.feed(since, types))?;
         Ok(AsyncEvents(events, Waiter::default()))
     }
 
@@ -213,15 +195,6 @@ impl AsyncClient {
         ))
     }
 
-    /// An alias of [`lock_lines`](Self::lock_lines).
-    #[deprecated(
-        since = "0.5.0",
-        note = "this does not wait for the lock: use `acquire`"
-    )]
-    pub async fn lock(&self, lock: &WantedLock<'_>) -> Result<AsyncLockLines, Error> {
-        self.lock_lines(lock).await
-    }
-
     /// Requests a lock **without waiting for it**. See [`Client::lock_lines`].
     pub async fn lock_lines(&self, lock: &WantedLock<'_>) -> Result<AsyncLockLines, Error> {
         let lines = self.open_lines(&lock.request(), locks::UNSUPPORTED).await?;
@@ -275,13 +248,13 @@ impl AsyncClient {
     /// Adds the agent's version to an error that indicates a version mismatch.
     async fn with_agent_version(&self, error: Error) -> Error {
         let error = error.of_own_request(self.socket());
-        if !matches!(error, Error::OtherVersion { .. }) {
+        if !error.needs_agent_version() {
             return error;
         }
         let operation = operations::version();
         let answer = self.send(operation.request(), VERSION_TIMEOUT).await;
         let version = answer.and_then(|answer| operation.read(&answer, self.socket()));
-        error.with_agent(version.ok())
+        error.with_agent(self.socket(), version.ok())
     }
 }
 

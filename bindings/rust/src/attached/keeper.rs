@@ -9,14 +9,10 @@ use rustix::event::PollFlags;
 use super::{Attaching, Phase, Shared, app_id, next_line};
 use crate::client::Client;
 use crate::error::Error;
-use crate::events::Events;
 use crate::http::Request;
-use crate::http::uri::query;
 use crate::lines::Lines;
-use crate::operations::{self, Operation};
 use crate::shapes::{App, AttachedLine};
 use crate::transport::apps;
-use crate::transport::pending::Exchange;
 use crate::transport::waiting::{finish_unless, wait};
 
 /// How long a restart may take before the program is told that its app is not attached.
@@ -32,17 +28,6 @@ pub(super) struct Keeper {
     pub(super) shared: Arc<Shared>,
     /// The value of `Muster-Resume` for the next attachment.
     pub(super) resume: String,
-    /// The app as last seen.
-    pub(super) app: App,
-}
-
-/// An agent of release 0.2 sends no `resume` value, so the thread looks up its parts.
-struct Legacy {
-    member: String,
-    name: String,
-    /// Known once a lookup was answered while the attachment still lasted.
-    instance: Option<u64>,
-    health_events: Option<Events>,
 }
 
 impl Keeper {
@@ -71,14 +56,7 @@ impl Keeper {
         lines: &mut Lines<AttachedLine>,
         first: AttachedLine,
     ) -> Result<App, Error> {
-        let mut legacy = first.resume.is_none().then(|| Legacy {
-            member: first.member.clone(),
-            name: first.name.clone(),
-            instance: None,
-            health_events: None,
-        });
         let mut next = Some(first);
-        let mut found: Option<(u64, App)> = None;
         loop {
             while let Some(line) = next {
                 if line.app.state == "down" {
@@ -86,46 +64,11 @@ impl Keeper {
                 }
                 self.shared.update(|status| status.note(&line));
                 self.resume = line.resume.unwrap_or_else(|| "new".to_owned());
-                self.app = line.app;
                 next = next_line(lines)?;
             }
-            if let Some(legacy) = &mut legacy {
-                if let Some((instance, app)) = found.take() {
-                    legacy.instance = Some(instance);
-                    self.resume = legacy.resume(instance, &app);
-                    self.app = app;
-                }
-                found = self.look_up(legacy);
-            }
-            if found.is_none() {
-                let events = legacy.as_ref().and_then(|one| one.health_events.as_ref());
-                let watched = [Some(lines.as_fd()), events.map(AsFd::as_fd)];
-                self.sleep(watched.into_iter().flatten(), Duration::MAX)?;
-            }
+            self.sleep([lines.as_fd()], Duration::MAX)?;
             next = next_line(lines)?;
         }
-    }
-
-    /// The member's instance and the app, if they are unknown or may have changed.
-    fn look_up(&self, legacy: &mut Legacy) -> Option<(u64, App)> {
-        let mut is_due = legacy.instance.is_none();
-        if let Some(events) = &mut legacy.health_events {
-            while let Ok(Some(_)) = events.try_next() {
-                is_due = true;
-            }
-        }
-        if !is_due {
-            return None;
-        }
-        let filter = query(&[("name", &legacy.member)]);
-        let mut list = self.ask(&operations::members(&filter, TOLERATED)).ok()?;
-        if legacy.health_events.is_none() {
-            let events = self.client.watch(Some(&list.cursor), &["app-health"]);
-            legacy.health_events = events.ok();
-        }
-        let mut member = list.members.pop()?;
-        let app = member.apps.remove(&legacy.name)?;
-        (app.attachment == self.app.attachment).then_some((member.instance, app))
     }
 
     fn reattach(&self) -> Result<(Lines<AttachedLine>, AttachedLine), Error> {
@@ -152,7 +95,6 @@ impl Keeper {
             match attempt {
                 Ok((lines, first)) => {
                     apps::set_id(&self.shared, app_id(&lines));
-                    self.restore_health_if_legacy(&first);
                     return Ok((lines, first));
                 }
                 Err(error) if error.is_transient() => {}
@@ -165,22 +107,6 @@ impl Keeper {
             }
             self.sleep([], pause)?;
         }
-    }
-
-    fn restore_health_if_legacy(&self, first: &AttachedLine) {
-        let is_restored =
-            (&first.app.health, &first.app.note) == (&self.app.health, &self.app.note);
-        if let (None, false, Some(health)) = (&first.resume, is_restored, &self.app.health) {
-            let note = self.app.note.as_deref().unwrap_or_default();
-            // If the agent is gone again, reading the lines shows that.
-            let _ = self.ask(&operations::report_app(&first.name, health, note));
-        }
-    }
-
-    fn ask<T>(&self, operation: &Operation<'_, T>) -> Result<T, Error> {
-        let (socket, stop) = (self.client.socket(), Some(self.shared.stop.as_fd()));
-        let mut asking = Exchange::new(socket, operation.request());
-        operation.read(&finish_unless(&mut asking, TOLERATED, stop)?, socket)
     }
 
     /// Waits until a descriptor is readable or the time is over. Fails if the handle is closed.
@@ -196,16 +122,5 @@ impl Keeper {
             true => Err(Error::cancelled()),
             false => Ok(()),
         }
-    }
-}
-
-impl Legacy {
-    fn resume(&self, instance: u64, app: &App) -> String {
-        query(&[
-            ("member", &self.member),
-            ("owners", &format!("{instance}.{}", app.attachment)),
-            ("health", app.health.as_deref().unwrap_or("passing")),
-            ("note", app.note.as_deref().unwrap_or_default()),
-        ])
     }
 }

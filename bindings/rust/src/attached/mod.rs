@@ -133,8 +133,6 @@ struct Status {
     phase: Phase,
     attachment: u64,
     is_ledger_closed: bool,
-    /// Whether the agent is of release 0.2.
-    is_legacy: bool,
     was_interrupted: bool,
 }
 
@@ -154,7 +152,6 @@ impl Status {
         self.phase = Phase::Attached;
         self.attachment = line.app.attachment;
         self.is_ledger_closed = line.ledger_closed;
-        self.is_legacy = line.resume.is_none();
     }
 
     fn state(&self) -> AttachmentState {
@@ -209,10 +206,6 @@ impl AttachedApp for Shared {
         }
         was_interrupted
     }
-
-    fn legacy_attachment(&self) -> Option<u64> {
-        self.read(|status| status.is_legacy.then_some(status.attachment))?
-    }
 }
 
 fn ring(bell: &ProcessLocal<OwnedFd>) {
@@ -247,7 +240,6 @@ impl Attached {
             request: request.to_static(),
             shared: Arc::clone(&shared),
             resume: String::new(),
-            app: App::default(),
         };
         apps::add(client.socket(), &name, app_id(&lines), &shared);
         let builder = thread::Builder::new().name("muster-attach".to_owned());
@@ -269,8 +261,9 @@ impl Attached {
         attachment.unwrap_or_default()
     }
 
-    /// The opaque ID of this attachment, if the agent sends one. Another program writes this app's
-    /// ledger with `MUSTER_SOCKET`, `MUSTER_APP` and this as `MUSTER_APP_ID` in its environment.
+    /// The opaque ID of this attachment, unless it ended immediately. Another program writes this
+    /// app's ledger with `MUSTER_SOCKET`, `MUSTER_APP` and this as `MUSTER_APP_ID` in its
+    /// environment.
     pub fn id(&self) -> Option<String> {
         apps::id(&self.shared)
     }
@@ -439,17 +432,13 @@ pub(crate) struct Attaching<'a> {
     lines: Option<Lines<AttachedLine>>,
     /// Until then, the name may still belong to a handle that this request has superseded.
     retries_until: Option<Instant>,
-    /// Whether the request has a port, which an older agent would silently ignore.
-    needs_service: bool,
 }
 
 impl<'a> Attaching<'a> {
     pub(crate) fn new(socket: &'a Path, request: &'a Request<'a>) -> Attaching<'a> {
         let supersedes = apps::supersede(socket, request);
-        let body = serde_json::from_slice::<serde_json::Value>(request.body());
         Attaching {
             retries_until: supersedes.then(|| Instant::now() + SUPERSEDING),
-            needs_service: body.is_ok_and(|body| !body["port"].is_null()),
             ..Attaching::resuming(socket, request, "new", Canceller::new())
         }
     }
@@ -466,7 +455,6 @@ impl<'a> Attaching<'a> {
             opening: opening.with(format!("muster-resume: {resume}\r\n"), canceller),
             lines: None,
             retries_until: None,
-            needs_service: false,
         }
     }
 
@@ -490,11 +478,10 @@ impl Pollable for Attaching<'_> {
             return Ok(None);
         };
         let first = next_line(lines)?;
-        if self.needs_service && first.as_ref().is_some_and(|first| first.service.is_none()) {
-            return Err(Error::unreadable(
-                lines.socket(),
-                "it does not support services",
-            ));
+        // An agent that assigns no ID would ignore it in a ledger write, and not report that.
+        let is_up = first.as_ref().is_some_and(|first| first.app.state == "up");
+        if is_up && app_id(lines).is_none() {
+            return Err(Error::unreadable(lines.socket(), "it gives an app no ID"));
         }
         Ok(self.lines.take_if(|_| first.is_some()).zip(first))
     }

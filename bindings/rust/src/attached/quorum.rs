@@ -14,8 +14,6 @@ pub(crate) struct QuorumCheck<'a> {
     app: &'a Attached,
     exchange: Option<Exchange<'static>>,
     retry: Retry,
-    /// An agent before release 0.6 has only its readiness check.
-    uses_readiness: bool,
 }
 
 impl<'a> QuorumCheck<'a> {
@@ -24,7 +22,6 @@ impl<'a> QuorumCheck<'a> {
             app,
             exchange: None,
             retry: Retry::default(),
-            uses_readiness: false,
         }
     }
 
@@ -42,10 +39,7 @@ impl<'a> QuorumCheck<'a> {
     }
 
     fn request(&self) -> Exchange<'static> {
-        let operation = match self.uses_readiness {
-            true => operations::ready(),
-            false => operations::app_quorum(&self.app.name),
-        };
+        let operation = operations::app_quorum(&self.app.name);
         let exchange = Exchange::new(self.app.client.socket(), operation.request());
         exchange.in_pool(self.app.client.pool()).into_owned()
     }
@@ -64,16 +58,6 @@ impl Pollable for QuorumCheck<'_> {
             Err(error) => error,
         };
         self.exchange = None;
-        if error.is_problem("no-such-route") && !self.uses_readiness {
-            self.uses_readiness = true;
-            return self.advance();
-        }
-        if let Error::Refused(problem) = &error
-            && self.uses_readiness
-            && problem.status == 503
-        {
-            return Err(Error::problem(503, "no-coordinator", &problem.detail));
-        }
         if !error.is_transient() || error.is_problem("no-coordinator") {
             return Err(error);
         }

@@ -74,8 +74,8 @@ impl Consumer {
         }
     }
 
-    /// Returns false if the answer needs a request: the agent is older than 0.3, or will reject
-    /// the answer for its size.
+    /// Returns false if the answer needs a request: this connection takes no answers, or the agent
+    /// will reject the answer for its size.
     pub(crate) fn send_answer(&mut self, id: u64, status: u8, body: &[u8]) -> Result<bool, Error> {
         let lines = self.inbox.lines()?;
         if lines.due_receipts().is_none() || body.len() > ANSWER_BYTES {

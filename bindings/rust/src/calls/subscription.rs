@@ -46,7 +46,7 @@ impl Subscription {
         }
     }
 
-    /// Saves the consumer's two requests for each call, if the agent can.
+    /// Saves the consumer's two requests for each call.
     pub(crate) fn direct(self) -> Subscription {
         let is_direct = true;
         Subscription { is_direct, ..self }
@@ -119,14 +119,8 @@ impl Pollable for Subscription {
         if self.is_open() {
             return Ok(Some(()));
         }
-        match self.open().inspect_err(|_| self.lines = None) {
-            // Agents before 0.3 reject the parameters.
-            Err(error) if self.is_direct && error.is_problem("invalid-request") => {
-                self.is_direct = false;
-                Ok(None)
-            }
-            is_open => Ok(is_open?.then(|| self.retry = Retry::default())),
-        }
+        let is_open = self.open().inspect_err(|_| self.lines = None)?;
+        Ok(is_open.then(|| self.retry = Retry::default()))
     }
 
     fn awaits(&self) -> Readiness<'_> {

@@ -62,11 +62,6 @@ impl<'a> Request<'a> {
         self.body.as_ref().map_or(&[], |(_, body)| body)
     }
 
-    pub(crate) fn with_target(self, target: String) -> Request<'a> {
-        let target = target.into();
-        Request { target, ..self }
-    }
-
     pub(crate) fn with_headers(self, headers: String) -> Request<'a> {
         Request { headers, ..self }
     }

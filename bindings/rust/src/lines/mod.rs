@@ -242,7 +242,7 @@ impl PendingLines {
         let report = fail_lock_at(path, token, failure);
         let timeout = REPORT_TIMEOUT.min(self.deadline().known_left().unwrap_or_default());
         let mut exchange = Exchange::new(self.reader.socket(), report.request());
-        // An agent before 0.4 refuses it.
+        // The release must follow even if the report fails.
         drop(finish_unless(&mut exchange, timeout, Some(stop.as_fd())));
         true
     }

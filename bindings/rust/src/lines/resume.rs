@@ -87,7 +87,6 @@ pub(crate) struct Resumer {
 pub(crate) struct Renewal {
     pub(crate) state: String,
     pub(crate) until: f64,
-    lease_ms: f64,
     grace_ms: Option<f64>,
     pub(crate) token: Option<u64>,
     pub(crate) reason: Option<String>,
@@ -131,12 +130,7 @@ impl Resumer {
         let shards = (group.zip(epoll.as_ref()))
             .map(|(path, epoll)| Session::new(path, epoll.as_fd(), &deadline));
         let mut resumer = Resumer {
-            // A holder does not need this parameter, and a downgraded agent would refuse it.
-            target: request
-                .target()
-                .replace("&cron=true", "")
-                .replace("?cron=true&", "?")
-                .replace("?cron=true", ""),
+            target: request.target().to_owned(),
             epoll,
             wake_at: None,
             watched: None,
@@ -274,7 +268,7 @@ impl Resumer {
         if self.watched.is_some() {
             match reader.try_next() {
                 Ok(Some(Line::Is(line))) => {
-                    self.note(&line);
+                    self.note(&line, reader)?;
                     return Ok(Some(Line::Is(line)));
                 }
                 Ok(None) => self.watch(reader)?,
@@ -308,19 +302,22 @@ impl Resumer {
         Ok(None)
     }
 
-    fn note(&mut self, line: &[u8]) {
+    fn note(&mut self, line: &[u8], reader: &LineReader) -> Result<(), Error> {
         let line = Renewal::of(line);
         self.reconnect_at = None;
         if ["held", "acquired", "renewed"].contains(&&*line.state) {
+            let no_grace = || Error::unreadable(reader.socket(), "its lease has no `grace_ms`");
+            let grace_ms = line.grace_ms.ok_or_else(no_grace)?;
             self.token = line.token.filter(|_| line.reason.is_none());
             self.until = line.until;
-            self.give_up_at = line.until - line.grace_ms.unwrap_or(line.lease_ms / 3.0) / 1000.0;
+            self.give_up_at = line.until - grace_ms / 1000.0;
             self.secret = line.secret.or(self.secret.take());
             self.is_lock_held = self.shards.is_none();
             self.deadline.set(Some(self.give_up_at));
         } else if self.shards.is_none() && ["waiting", "lost", "refused"].contains(&&*line.state) {
             (self.token, self.secret, self.is_lock_held) = (None, None, false);
         }
+        Ok(())
     }
 
     fn fail<T>(&mut self, reader: &LineReader, why: String) -> Result<T, Error> {

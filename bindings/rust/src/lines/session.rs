@@ -176,7 +176,7 @@ pub(crate) fn is_final(line: &ShardLine) -> bool {
 enum Purpose {
     Leave,
     Release(Vec<ShardToken>),
-    /// It is repeated as a plain release, which an agent before release 0.4 also accepts.
+    /// It is repeated as a plain release, as after a resume.
     Fail(Vec<ShardToken>),
     /// The release of the shards in `Session::omitted`.
     RepeatRelease,

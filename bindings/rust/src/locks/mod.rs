@@ -27,15 +27,6 @@ pub(crate) const UNSUPPORTED: &str = "it does not support locks";
 const CLOSED: &str = "the lock request was closed";
 
 impl Client {
-    /// An alias of [`lock_lines`](Self::lock_lines).
-    #[deprecated(
-        since = "0.5.0",
-        note = "this does not wait for the lock: use `acquire`"
-    )]
-    pub fn lock(&self, lock: &WantedLock<'_>) -> Result<LockLines, Error> {
-        self.lock_lines(lock)
-    }
-
     /// Requests a lock, and returns the lines of the protocol **without waiting for it**. Most
     /// programs need [`acquire`](Client::acquire) instead.
     pub fn lock_lines(&self, lock: &WantedLock<'_>) -> Result<LockLines, Error> {
@@ -145,7 +136,7 @@ impl<'a> WantedLock<'a> {
     }
 
     /// Marks the request of a cron job, which will begin a run. Behind another such request, the
-    /// answer waits until that has its run committed, or gives up the lock. It needs release 0.6.
+    /// answer waits until that has its run committed, or gives up the lock.
     #[must_use]
     pub fn for_cron_job(mut self) -> WantedLock<'a> {
         self.is_cron = true;

@@ -1,6 +1,5 @@
 //! The apps that this process has attached. Clients are plain values, so the list is global.
 
-use std::borrow::Cow;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::{env, ptr};
@@ -22,9 +21,6 @@ static APPS: Mutex<Vec<Entry>> = Mutex::new(Vec::new());
 pub(crate) trait AttachedApp: Send + Sync + 'static {
     /// Closes the handle if its agent has restarted, and returns whether it did.
     fn close_if_interrupted(&self) -> bool;
-
-    /// The number of the attachment, if the agent is of release 0.2.
-    fn legacy_attachment(&self) -> Option<u64>;
 }
 
 #[derive(Clone)]
@@ -32,7 +28,7 @@ struct Entry {
     socket: PathBuf,
     name: String,
     /// The latest `Muster-App-Id`. It is here because it outlives the handle, and because a forked
-    /// child cannot read the handle's state. An agent before release 0.6 sends none.
+    /// child cannot read the handle's state.
     id: Option<String>,
     /// `None` once the handle is closed.
     shared: Option<Weak<dyn AttachedApp>>,
@@ -137,49 +133,33 @@ fn names(segment: &str, name: &str) -> bool {
     segment == name || segment == percent_encoded(name)
 }
 
-/// The last segment and the query of a request with this method and path prefix.
-fn parts<'a>(request: &'a Request<'_>, method: &str, prefix: &str) -> Option<(&'a str, &'a str)> {
+/// The rest of the path of a request with this method and path prefix.
+fn path_after<'a>(request: &'a Request<'_>, method: &str, prefix: &str) -> Option<&'a str> {
     let rest = request.target().strip_prefix(prefix)?;
     let is_method = request.method().eq_ignore_ascii_case(method);
-    is_method.then(|| rest.split_once('?').unwrap_or((rest, "")))
+    is_method.then(|| rest.split_once('?').map_or(rest, |(path, _)| path))
 }
 
 /// Closes this process's earlier handle of the app that `request` attaches, if its agent has
 /// restarted since. Returns whether it did. A program may attach again by itself after a restart,
 /// and its old handle must not take the name from it.
 pub(crate) fn supersede(socket: &Path, request: &Request<'_>) -> bool {
-    let earlier = parts(request, "POST", "/v1/apps/").and_then(|(name, _)| find(socket, name));
+    let earlier = path_after(request, "POST", "/v1/apps/").and_then(|name| find(socket, name));
     earlier
         .and_then(|app| app.handle())
         .is_some_and(|shared| shared.close_if_interrupted())
 }
 
-/// The request and the extra headers that tie a ledger write or a quorum check to the attachment of
-/// this process. Other requests are returned as they are.
-pub(crate) fn identify<'a>(
-    socket: &Path,
-    request: &'a Request<'a>,
-) -> (Cow<'a, Request<'a>>, String) {
-    let unchanged = Cow::Borrowed(request);
-    let Some((name, query)) = parts(request, "PUT", "/v1/ledgers/") else {
-        let checked = parts(request, "GET", "/v1/apps/")
-            .and_then(|(rest, _)| find_or_inherit(socket, rest.strip_suffix("/quorum")?));
-        return (
-            unchanged,
-            checked.map(|(app, _)| id_header(&app)).unwrap_or_default(),
-        );
+/// The extra headers that tie a ledger write or a quorum check to the attachment of this process.
+/// Other requests have none.
+pub(crate) fn identify(socket: &Path, request: &Request<'_>) -> String {
+    let Some(name) = path_after(request, "PUT", "/v1/ledgers/") else {
+        let checked = path_after(request, "GET", "/v1/apps/")
+            .and_then(|rest| find_or_inherit(socket, rest.strip_suffix("/quorum")?));
+        return checked.map(|(app, _)| id_header(&app)).unwrap_or_default();
     };
     let Some((app, needs_app)) = find_or_inherit(socket, name) else {
-        return (unchanged, String::new());
+        return String::new();
     };
-    let headers = id_header(&app) + if needs_app { OWNED_BY_APP } else { "" };
-    // An agent of release 0.2 ignores the headers, but it checks the attachment.
-    let is_pinned = query.split('&').any(|pair| pair.starts_with("attachment="));
-    let attachment = app.handle().and_then(|shared| shared.legacy_attachment());
-    let Some(attachment) = attachment.filter(|_| !is_pinned) else {
-        return (unchanged, headers);
-    };
-    let separator = if query.is_empty() { "" } else { "&" };
-    let target = format!("/v1/ledgers/{name}?{query}{separator}attachment={attachment}");
-    (Cow::Owned(request.clone().with_target(target)), headers)
+    id_header(&app) + if needs_app { OWNED_BY_APP } else { "" }
 }

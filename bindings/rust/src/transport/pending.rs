@@ -126,8 +126,8 @@ pub(crate) enum Progress {
 impl Pending {
     /// Connects and sends the request. Returns `None` if the agent's listen queue is full.
     pub(crate) fn begin(socket: &Path, request: &Request<'_>) -> Result<Option<Pending>, Error> {
-        let (request, headers) = identify(socket, request);
-        Pending::begin_with(socket, &request, &headers, |_| Ok(()))
+        let headers = identify(socket, request);
+        Pending::begin_with(socket, request, &headers, |_| Ok(()))
     }
 
     /// Like [`Pending::begin`], with a connection from the pool if there is one.
@@ -139,8 +139,8 @@ impl Pending {
         let Some(pool) = pool else {
             return Pending::begin(socket, request);
         };
-        let (request, headers) = identify(socket, request);
-        Pending::begin_pooled(pool, socket, &request, &headers)
+        let headers = identify(socket, request);
+        Pending::begin_pooled(pool, socket, request, &headers)
     }
 
     /// Sends a request with additional header lines on a connection that returns to the pool.

@@ -1,8 +1,8 @@
 //! The idle connections of a client.
 //!
-//! A connection is kept only if its last response is complete and the agent has invited that, which
-//! agents before 0.3 never do. A request is never sent twice: a stale connection is detected by the
-//! write that fails, before the agent can have received anything.
+//! A connection is kept only if its last response is complete and the agent has invited that. A
+//! request is never sent twice: a stale connection is detected by the write that fails, before the
+//! agent can have received anything.
 
 use std::path::Path;
 use std::sync::{Arc, Mutex, Weak};

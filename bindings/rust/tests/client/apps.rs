@@ -4,7 +4,8 @@ use muster_client::{AsyncClient, AttachmentState, Client, Error};
 
 use crate::peer::{Peer, Step, block_on, problem};
 
-const HEAD: &str = "HTTP/1.1 200 OK\r\ncontent-type: application/x-ndjson\r\n\r\n";
+const HEAD: &str =
+    "HTTP/1.1 200 OK\r\nmuster-app-id: 1.7\r\ncontent-type: application/x-ndjson\r\n\r\n";
 const UP: &str = "{\"member\":\"n1\",\"name\":\"web\",\"state\":\"up\",\"attachment\":7,\
                   \"resume\":\"first\"}\n";
 const DOWN: &str = "{\"member\":\"n1\",\"name\":\"web\",\"state\":\"down\",\"attachment\":7,\
@@ -114,7 +115,7 @@ fn a_failed_attach_reports_its_cause() {
 
 #[test]
 fn a_write_has_the_latest_app_id_even_after_the_handle_is_closed() {
-    let head = |id| HEAD.replacen("\r\n", &format!("\r\nmuster-app-id: {id}\r\n"), 1);
+    let head = |id| HEAD.replace("1.7", id);
     let peer = Peer::new([
         Step::Sends(head("1.7") + UP),
         Step::Sends(head("2.1") + UP + DOWN),
@@ -129,17 +130,16 @@ fn a_write_has_the_latest_app_id_even_after_the_handle_is_closed() {
 }
 
 #[test]
-fn a_quorum_check_outlasts_a_restart_and_falls_back_with_an_older_agent() {
+fn a_quorum_check_outlasts_a_restart() {
     let peer = Peer::new([Step::SendsAndWaits(format!("{HEAD}{UP}"))]);
     let web = Client::at(peer.socket()).attach("web", None).unwrap();
     // A mock serves one connection at a time, so another one takes over the path.
-    let older = Peer::new([
+    let restarted = Peer::new([
         Step::Sends(problem("503 Service Unavailable", "stopping")),
-        Step::Sends(problem("404 Not Found", "no-such-route")),
-        Step::Sends(problem("503 Service Unavailable", "not-ready")),
+        Step::Sends(problem("503 Service Unavailable", "no-coordinator")),
     ]);
-    std::fs::rename(older.socket(), peer.socket()).unwrap();
+    std::fs::rename(restarted.socket(), peer.socket()).unwrap();
     let checked = web.check_quorum(std::time::Duration::from_secs(60));
     assert!(checked.unwrap_err().is_problem("no-coordinator"));
-    assert!(older.requests()[2].starts_with("GET /readyz "));
+    assert!(restarted.requests()[1].starts_with("GET /v1/apps/web/quorum "));
 }

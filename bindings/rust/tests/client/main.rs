@@ -6,6 +6,7 @@ mod apps;
 mod events;
 mod handles;
 mod lines;
+mod old_agents;
 mod peer;
 mod resume;
 mod reuse;

@@ -12,7 +12,7 @@ pub(crate) fn now() -> f64 {
 }
 
 fn held(until: f64, secret: Option<&str>) -> Value {
-    json!({"state": "held", "token": 7, "until": until, "lease_ms": 3000, "secret": secret})
+    json!({"state": "held", "token": 7, "until": until, "grace_ms": 1000, "secret": secret})
 }
 
 pub(crate) fn lines(lines: &[Value]) -> String {

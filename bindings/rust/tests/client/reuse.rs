@@ -171,23 +171,6 @@ fn a_consumer_sends_begin_unless_it_has_read_the_call_in_time() {
     assert!(peer.requests()[2].starts_with("POST /v1/inbox/2/begin "));
 }
 
-#[test]
-fn a_consumer_falls_back_with_an_older_agent() {
-    let refusal = problem("400 Bad Request", "invalid-request");
-    let offers = format!("{LINES}\r\n{}", offer(1, ""));
-    let peer =
-        Peer::new([refusal, offers, json("200 OK", "{}"), json("200 OK", "{}")].map(Step::Sends));
-    let client = AsyncClient::at(peer.socket());
-    let mut consumer = block_on(client.consume("stop")).expect("it opens");
-    assert_eq!(block_on(consumer.next()).expect("a call").id, 1);
-    block_on(consumer.answer(1, 3, b"done")).expect("it is accepted");
-    let requests = peer.requests();
-    assert!(requests[0].starts_with("POST /v1/inbox/stop?begin_on_delivery="));
-    assert!(requests[1].starts_with("POST /v1/inbox/stop "));
-    assert!(requests[2].starts_with("POST /v1/inbox/1/begin "));
-    assert!(requests[3].starts_with("POST /v1/inbox/1/answer?status=3 "));
-}
-
 /// Opens a consumer on another thread, and returns it with the agent's end of its connection.
 fn consumer(agent: &Agent, lines: &str) -> (AsyncConsumer, UnixStream) {
     let client = AsyncClient::at(agent.client.socket());

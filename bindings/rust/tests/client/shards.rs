@@ -109,7 +109,7 @@ fn joined() -> Value {
 
 fn acquired(shards: &[u32], until: f64) -> Value {
     let shards = tokens(shards);
-    json!({"state": "acquired", "shards": shards, "until": until, "lease_ms": 3000, "secret": "x"})
+    json!({"state": "acquired", "shards": shards, "until": until, "grace_ms": 1000, "secret": "x"})
 }
 
 fn revoke(shards: &[u32]) -> Value {

@@ -44,7 +44,7 @@ impl Handler {
                 let not_alive: Vec<_> = node.members_not_alive().collect();
                 let mut report = status(self, node, &not_alive, self.started);
                 super::timing::describe(&mut report, node, clock.now());
-                report.sessions = Some(self.sessions.count() as u64);
+                report.sessions = self.sessions.count() as u64;
                 report.access = class.map(|class| class.as_str().to_owned());
                 report.read_restricted = self.rules().restricts_reading();
                 report.http = self.info.http;
@@ -280,7 +280,7 @@ pub(super) fn status(
         digest: format!("{:016x}", node.digest()),
         seeds: node.seeds().iter().map(shapes::seed).collect(),
         stats: node.stats().clone(),
-        fault_tolerance: Some(node.fault_tolerance(clock.now()) as u64),
+        fault_tolerance: node.fault_tolerance(clock.now()) as u64,
         draining: node.is_draining(),
         draining_locks: node.is_draining_locks(),
         conflict_addr: conflict_addr.map(|addr| addr.to_string()),
@@ -294,13 +294,13 @@ pub(super) fn status(
         http: None,
         dns: None,
         consul_http: None,
-        outage_tolerance_ms: None,
-        lease_ms: None,
+        outage_tolerance_ms: 0,
+        lease_ms: 0,
         timing_ms: BTreeMap::new(),
         timing_differences: Vec::new(),
-        longest_lease_ms: None,
+        longest_lease_ms: 0,
         tolerance_warnings: Vec::new(),
-        sessions: None,
+        sessions: 0,
         access: None,
         read_restricted: false,
     };

@@ -10,9 +10,9 @@ use crate::shapes::Status;
 pub(super) fn describe(status: &mut Status, node: &Node, now: Time) {
     let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
     let effective = node.effective_settings();
-    status.lease_ms = Some(millis(node.settings().lease));
-    status.outage_tolerance_ms = Some(millis(effective.outage_tolerance));
-    status.longest_lease_ms = Some(millis(node.recovery_wait(now)));
+    status.lease_ms = millis(node.settings().lease);
+    status.outage_tolerance_ms = millis(effective.outage_tolerance);
+    status.longest_lease_ms = millis(node.recovery_wait(now));
     status.tolerance_warnings.extend(undercut(effective));
     // These are not agreed, but follow a higher tolerance.
     for (name, time) in [

@@ -156,7 +156,7 @@ fn incident_lines(history: &History, style: Style) -> Vec<String> {
     lines
 }
 
-/// The latest incidents of a member, a lock or a shard group. An earlier release has none.
+/// The latest incidents of a member, a lock or a shard group.
 pub(crate) async fn latest(client: &AsyncClient, filter: (&str, &str)) -> Option<History> {
     let routine = (
         "routine",

@@ -4,8 +4,8 @@ use std::time::{Duration, SystemTime};
 
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
+use muster_client::AsyncClient;
 use muster_client::shapes::{Failure as WorkFailure, LockAction, LockRun, LockWaiter};
-use muster_client::{AsyncClient, Error};
 use muster_swim::limits::LOCK_PAUSE;
 
 use crate::cli::output::table::{Cell, Style, Table, Tone, printable};
@@ -121,21 +121,10 @@ pub(crate) async fn run(client: &AsyncClient, args: &LocksArgs) -> Result<(), Fa
 }
 
 async fn pause(client: &AsyncClient, name: &str, args: &LocksArgs) -> Result<(), Failure> {
-    let result = match args.pause {
-        Some(_) => client.pause_lock(name, args.pause_time).await,
-        None => client.unpause_lock(name).await,
+    let lock = match args.pause {
+        Some(_) => client.pause_lock(name, args.pause_time).await?,
+        None => client.unpause_lock(name).await?,
     };
-    if matches!(
-        result,
-        Err(Error::OtherVersion {
-            problem: Some(_),
-            ..
-        })
-    ) {
-        let text = "the agent runs an earlier release that cannot pause a failover: upgrade it and all voters to release 0.5 first";
-        return Err(Failure::Message(text.to_owned()));
-    }
-    let lock = result?;
     match args.output.output {
         Format::Json => print_json(&lock),
         Format::Table => print_line(
@@ -183,11 +172,7 @@ pub(crate) async fn explain(
     format: Format,
 ) -> Result<(), Failure> {
     let lock = client.held_lock(name).await?;
-    // A coordinator of release 0.2 cannot list them.
-    let waiters = match client.lock_waiters(name).await {
-        Err(error) if error.is_busy() => return Err(error.into()),
-        list => list.unwrap_or_default().waiters,
-    };
+    let waiters = client.lock_waiters(name).await?.waiters;
     match format {
         Format::Json => print_json(&Explained { lock, waiters }),
         Format::Table => {

@@ -2,7 +2,7 @@
 
 use clap::{Args, Subcommand};
 use muster_client::shapes::TagChanges;
-use muster_client::{AsyncClient, Error, operations};
+use muster_client::{AsyncClient, operations};
 
 use crate::cli::output::table::{Cell, Style, Table, Tone};
 use crate::cli::output::{Format, print_json, print_line, print_lines};
@@ -72,25 +72,12 @@ async fn list(client: &AsyncClient, format: Format) -> Result<(), Failure> {
         ));
     }
     let mut table = Table::new(&["KEY", "VALUE", "SOURCE"]);
-    let mut row = |key: &str, value: &str, source: &str| {
+    for tag in client.ask(&operations::tags()).await?.tags {
         table.row([
-            Cell::new(key, Tone::Strong),
-            Cell::plain(value),
-            Cell::plain(source),
+            Cell::new(&tag.key, Tone::Strong),
+            Cell::plain(&tag.value),
+            Cell::plain(&*tag.source),
         ]);
-    };
-    match client.ask(&operations::tags()).await {
-        // The agent runs release 0.5.
-        Err(Error::OtherVersion { .. }) => {
-            for (key, value) in &member.tags {
-                row(key, value, "unknown");
-            }
-        }
-        list => {
-            for tag in list?.tags {
-                row(&tag.key, &tag.value, &tag.source);
-            }
-        }
     }
     print_lines(&table.lines(Style::of_stdout()))
 }

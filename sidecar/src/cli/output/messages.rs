@@ -4,7 +4,7 @@
 use std::io;
 
 use muster_client::shapes::Problem;
-use muster_client::{Attempt, Error};
+use muster_client::{Attempt, Error, OLDEST_AGENT};
 
 use super::table::printable;
 use crate::descendants::Process;
@@ -69,6 +69,13 @@ pub(crate) fn in_cli_terms(detail: &str) -> String {
 
 /// Formats a client error, with advice where there is any.
 pub(crate) fn describe(error: &Error) -> String {
+    if let Some(version) = error.unsupported_agent() {
+        return format!(
+            "the agent runs version {}, but this command needs {OLDEST_AGENT} or later: upgrade \
+             the agent, or restart it after its upgrade",
+            printable(version)
+        );
+    }
     match error {
         Error::NoAgent(attempts) => no_agent(attempts),
         Error::Broken { socket, reason } => format!(

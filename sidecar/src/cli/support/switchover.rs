@@ -119,7 +119,6 @@ pub(crate) fn holder(lock: &Lock) -> Option<&str> {
 /// A holder that does not stop in time loses the lock when its lease expires. Its notice may take
 /// as long again.
 async fn time_limit(client: &AsyncClient, timeout: Duration) -> Result<Duration, Failure> {
-    let status = client.status().await?;
-    let lease = status.longest_lease_ms.or(status.outage_tolerance_ms);
-    Ok(timeout + Duration::from_millis(lease.unwrap_or_default()) * 2 + MARGIN)
+    let lease = Duration::from_millis(client.status().await?.longest_lease_ms);
+    Ok(timeout + lease * 2 + MARGIN)
 }

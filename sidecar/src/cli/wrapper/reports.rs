@@ -1,5 +1,5 @@
 //! Sends the agent what only a wrapper knows, for the history. Errors are ignored, because the
-//! agent may be gone or of release 0.5.
+//! agent may be gone.
 
 use std::path::Path;
 use std::time::Duration;

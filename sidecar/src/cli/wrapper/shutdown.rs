@@ -24,7 +24,7 @@ pub(crate) async fn await_clients(client: &AsyncClient) -> Result<(), Failure> {
         &[],
     );
     loop {
-        let sessions = client.status().await?.sessions.unwrap_or_default();
+        let sessions = client.status().await?.sessions;
         if sessions == 0 || since.elapsed() >= LIMIT {
             return Ok(());
         }

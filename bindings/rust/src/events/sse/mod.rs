@@ -107,7 +107,7 @@ impl Message {
 
 /// Assembles messages from bytes that arrive in pieces of any size.
 #[derive(Debug, Default)]
-pub struct Parser {
+pub(crate) struct Parser {
     line: Vec<u8>,
     after_return: bool,
     building: Message,
@@ -118,12 +118,12 @@ pub struct Parser {
 
 impl Parser {
     /// Creates a parser for the start of a stream.
-    pub fn new() -> Parser {
+    pub(crate) fn new() -> Parser {
         Parser::default()
     }
 
     /// Parses the next bytes of the stream.
-    pub fn push(&mut self, bytes: &[u8]) {
+    pub(crate) fn push(&mut self, bytes: &[u8]) {
         for &byte in bytes {
             match byte {
                 b'\n' if self.after_return => {}
@@ -135,17 +135,17 @@ impl Parser {
     }
 
     /// Returns the next complete message.
-    pub fn take(&mut self) -> Option<Message> {
+    pub(crate) fn take(&mut self) -> Option<Message> {
         self.ready.pop_front()
     }
 
     /// The ID of the last complete message, even one without data. The stream resumes from there.
-    pub fn last_id(&self) -> Option<&str> {
+    pub(crate) fn last_id(&self) -> Option<&str> {
         self.last_id.as_deref()
     }
 
     /// The number of bytes buffered for an incomplete message.
-    pub fn pending(&self) -> usize {
+    pub(crate) fn pending(&self) -> usize {
         self.line.len() + self.building.data.len()
     }
 

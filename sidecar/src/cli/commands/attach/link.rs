@@ -73,7 +73,7 @@ impl Link {
         is_attached(held.state()).then(|| held.attachment())
     }
 
-    /// The ID that ties a ledger write to the current attachment. Agents before 0.6 have none.
+    /// The ID that ties a ledger write to the current attachment.
     pub(crate) fn app_id(&self) -> Option<String> {
         self.held.as_ref()?.0.id()
     }

@@ -173,8 +173,7 @@ async fn attach(socket: Option<&Path>, args: &AttachArgs) -> Result<(), Failure>
 async fn require_admin(socket: Option<&Path>, wait: Duration) -> Result<(), Failure> {
     let ask = async || AsyncClient::find(socket)?.status().await;
     let is_admin = match wait_for_agent(wait, ask).await {
-        // Before release 0.4, a client that may attach may also leave.
-        Ok(status) => status.access.is_none_or(|it| it == Class::Admin.as_str()),
+        Ok(status) => status.access.as_deref() == Some(Class::Admin.as_str()),
         Err(Error::Refused(problem)) if problem.word() == "not-allowed" => false,
         Err(error) => return Err(error.into()),
     };

@@ -99,7 +99,7 @@ impl Wanted {
         reported.reported = Some(true);
         registration.check = Some(reported);
         match client.attach_service(app, &registration).await {
-            // The definition is wrong, or the agent is of release 0.4.
+            // The definition is wrong. The error must describe it as it was given.
             Err(error) if error.is_problem("invalid-request") => by_agent().await,
             result => Ok((result?, Some(OwnCheck { check, hosts, name }))),
         }
@@ -123,15 +123,12 @@ impl OwnCheck {
             let began = Instant::now();
             let ((health, note), address) = self.run_once().await;
             let result = (HEALTHS[health as usize], &*note);
-            let located = address.map(|address| operations::report_check_at(app, address, result));
-            let is_reported = match located {
-                Some(request) => client.ask(&request).await.is_ok(),
-                None => false,
+            let report = match address {
+                Some(address) => operations::report_check_at(app, address, result),
+                None => operations::report_check(app, result.0, result.1),
             };
-            // An agent of release 0.6 takes no address. The agent notices if the results stay away.
-            if !is_reported {
-                let _ = client.report_check(app, result.0, result.1).await;
-            }
+            // The agent notices if the results stay away.
+            let _ = client.ask(&report).await;
             let is_starting = passes < self.check.thresholds.successes;
             if is_starting {
                 passes = if health == AppHealth::Passing {

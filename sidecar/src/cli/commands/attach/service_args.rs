@@ -84,7 +84,7 @@ pub(super) struct ServiceArgs {
 }
 
 impl EndpointArgs {
-    /// `None` if the command is no endpoint. An agent of release 0.6 needs the 0.
+    /// `None` if the command is no endpoint, and 0 for an endpoint without a port.
     pub(crate) fn port(&self) -> Option<u16> {
         self.port.or(self.service.as_ref().map(|_| 0))
     }

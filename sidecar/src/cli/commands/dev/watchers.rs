@@ -121,7 +121,7 @@ async fn fetch_snapshot(client: &AsyncClient) -> Option<Snapshot> {
     Some(Snapshot {
         members,
         coordinator: coordinator.ok().map(|coordinator| coordinator.name),
-        fault_tolerance: status.fault_tolerance.unwrap_or_default(),
+        fault_tolerance: status.fault_tolerance,
         dns: status.dns,
         http: status.http,
     })

@@ -74,12 +74,9 @@ pub(super) fn outages(status: &Status) -> Vec<Finding> {
     if !status.tolerance_warnings.is_empty() {
         return status.tolerance_warnings.iter().map(warn).collect();
     }
-    let tolerance = status.outage_tolerance_ms.map(Duration::from_millis);
-    let found = tolerance.map(|of| format!("all members tolerate an outage of {}", human(of)));
-    found
-        .map(|found| Finding::ok("outages", found))
-        .into_iter()
-        .collect()
+    let tolerance = human(Duration::from_millis(status.outage_tolerance_ms));
+    let found = format!("all members tolerate an outage of {tolerance}");
+    vec![Finding::ok("outages", found)]
 }
 
 /// Checks the local health score. `is_unheard` means that some buddies do not respond, which also

@@ -26,7 +26,7 @@ pub(super) struct Latency {
 
 impl Latency {
     pub(super) async fn measure(client: &AsyncClient, status: &Status) -> Result<Latency, Error> {
-        let tolerance = Duration::from_millis(status.outage_tolerance_ms.unwrap_or_default());
+        let tolerance = Duration::from_millis(status.outage_tolerance_ms);
         let states = [("state", "alive,suspect,degraded,unreachable,dead")];
         let mut members = Vec::new();
         for member in client.members(&states).await?.members {
@@ -68,8 +68,8 @@ impl Latency {
     }
 
     pub(super) fn check(&self, status: &Status) -> Option<Finding> {
-        let tolerance = Duration::from_millis(status.outage_tolerance_ms?);
-        let lease = Duration::from_millis(status.lease_ms?);
+        let tolerance = Duration::from_millis(status.outage_tolerance_ms);
+        let lease = Duration::from_millis(status.lease_ms);
         let (slowest, name) = self.members.iter().max()?;
         let (voters, coordinator) = (status.voters.len(), status.coordinator.as_deref());
         let majority = to_majority(&self.voters, voters, coordinator).unwrap_or_default();

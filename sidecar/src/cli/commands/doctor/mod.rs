@@ -144,7 +144,7 @@ fn ask(socket: Option<&Path>) -> Result<Agent, Error> {
     smol::block_on(async {
         let status: Status = client.ask(&operations::status()).await?;
         let unready = client.ready().await.err().as_ref().map(messages::describe);
-        let problems = problems::fetch(&client, &status, unready.as_deref()).await?;
+        let problems = client.problems().await?;
         let latency = latency::Latency::measure(&client, &status).await?;
         // The history has the moment at which a link became slow as an outage.
         let mut incidents = outages::recent(&client).await;

@@ -15,16 +15,16 @@ const PERIOD: Duration = Duration::from_secs(7 * 86_400);
 /// The percentage of the tolerance from which an outage is close to it.
 const CLOSE: u64 = 60;
 
-/// The recent incidents. An earlier release has none.
+/// The recent incidents.
 pub(super) async fn recent(client: &AsyncClient) -> Vec<Incident> {
     let from = rfc3339(SystemTime::now() - PERIOD);
     let history = client.history(&[("from", &from)]).await;
     history.map(|of| of.incidents).unwrap_or_default()
 }
 
-/// Warns if an outage came close to the present tolerance, and suggests twice its length.
-pub(super) fn check(incidents: &[Incident], tolerance_ms: Option<u64>) -> Option<Finding> {
-    let tolerance = tolerance_ms?;
+/// Warns if an outage came close to the present tolerance, in milliseconds, and suggests twice its
+/// length.
+pub(super) fn check(incidents: &[Incident], tolerance: u64) -> Option<Finding> {
     let outages = incidents.iter().filter_map(|of| Some((of.outage_ms?, of)));
     let close: Vec<_> = outages
         .filter(|(ms, _)| ms * 100 >= tolerance * CLOSE)
@@ -60,14 +60,14 @@ mod tests {
             (incident.outage_ms, incident.members) = (Some(ms), vec![format!("n{ms}")]);
             incident
         });
-        assert!(check(&outages[..2], Some(2000)).is_none());
-        let finding = check(&outages, Some(2000)).unwrap();
+        assert!(check(&outages[..2], 2000).is_none());
+        let finding = check(&outages, 2000).unwrap();
         assert!(finding.found.starts_with("2 outages"), "{finding:?}");
         assert!(finding.found.contains("1700 ms, on n1700"), "{finding:?}");
         assert!(
             format!("{finding:?}").contains(r#"= \"4s\""#),
             "{finding:?}"
         );
-        assert!(check(&outages, Some(4000)).is_none(), "the advice helps");
+        assert!(check(&outages, 4000).is_none(), "the advice helps");
     }
 }

@@ -1,40 +1,11 @@
 //! Shows the agent's list of open problems as findings.
 
-use std::time::SystemTime;
-
 use muster_client::shapes::{OpenProblem, OpenProblems};
-use muster_client::{AsyncClient, Error};
 
 use super::finding::Finding;
 use crate::cli::commands::status::FaultTolerance;
-use crate::problems::TroubledMember;
+use crate::problems;
 use crate::shapes::{Loss, Status};
-use crate::{history, problems};
-
-/// An earlier release has no such list, so the same rules are applied to what it reports.
-pub(super) async fn fetch(
-    client: &AsyncClient,
-    status: &Status,
-    unready: Option<&str>,
-) -> Result<OpenProblems, Error> {
-    if let Ok(open) = client.problems().await {
-        return Ok(open);
-    }
-    let gone = client.members(&[("state", "unreachable,dead")]).await?;
-    let gone: Vec<_> = (gone.members.into_iter())
-        .filter(|member| !status.removed.contains(&member.name))
-        .map(|member| TroubledMember {
-            member,
-            is_rejoining: false,
-        })
-        .collect();
-    let mut all = problems::of_agent(status, unready);
-    all.extend(problems::of_members(
-        &gone,
-        history::millis_of(SystemTime::now()),
-    ));
-    Ok(problems::list(all, false))
-}
 
 /// Only a problem that keeps this host from working is a failure.
 pub(super) fn check(open: &OpenProblems, status: &Status) -> Vec<Finding> {

@@ -5,8 +5,8 @@ use crate::shapes::Rings;
 
 #[test]
 fn single_member_has_no_buddies_to_check() {
-    let text = r#"{"rings": [], "buddies": [], "links": []}"#;
-    let rings: Rings = serde_json::from_str(text).expect("rings of an older agent");
+    let text = r#"{"rings": [], "buddies": [], "links": [], "period_ms": 4000, "contacts": []}"#;
+    let rings: Rings = serde_json::from_str(text).expect("rings");
     let found = buddies(&rings, std::time::Duration::ZERO);
     assert_eq!(found.len(), 1);
     assert_eq!(found[0].grade, Grade::Ok);

@@ -98,11 +98,10 @@ pub(crate) async fn run(client: &AsyncClient, args: &ExplainArgs) -> Result<(), 
                 lines.insert(1, UNSEEN.to_owned());
             }
             if let Some((member, us)) = member.as_ref().and_then(|of| Some((of, of.rtt_us?)))
-                && let Some(ms) = client.status().await?.outage_tolerance_ms
                 && let Some(line) = slow::link_line(
                     &member.state,
                     Duration::from_micros(us),
-                    Duration::from_millis(ms),
+                    Duration::from_millis(client.status().await?.outage_tolerance_ms),
                 )
             {
                 let end = lines.iter().position(String::is_empty);

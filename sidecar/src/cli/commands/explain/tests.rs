@@ -44,6 +44,8 @@ fn evidence(suspicion: &str, cases: &[String]) -> Evidence {
 
 fn status() -> Status {
     let json = r#"{"name":"n1","addr":"127.0.0.1:7946","instance":17,"incarnation":2,
+        "fault_tolerance":1,"outage_tolerance_ms":2000,"lease_ms":3000,"longest_lease_ms":3000,
+        "sessions":0,
         "cluster":"dev","version":"0.1.0","view":17,"epoch":3,"coordinator":"n2","quorum":"held",
         "role":"voter","members":{},"health":0,"lifecycle":"member","pid":99,"uptime_ms":192000,
         "digest":"00000000000000ab","seeds":[],"stats":{}}"#;

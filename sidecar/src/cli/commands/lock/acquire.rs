@@ -4,7 +4,6 @@ use std::ffi::OsStr;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use muster_client::shapes::Status;
 use muster_client::{AsyncClient, Error, WantedLock};
 use muster_swim::limits::FAILURE_BYTES;
 use smol::Timer;
@@ -24,12 +23,6 @@ use crate::shapes::{DRAINED, LockLine};
 /// How often a waiter with `--port` checks whether its member is drained.
 const DRAIN_CHECK: Duration = Duration::from_millis(500);
 
-const EARLIER_AGENT: &str = "--priority and a --stop-timeout near or above 30s need an agent of \
-    release 0.5: upgrade the agent, or restart it after its upgrade";
-
-const AGENT_WITHOUT_RUNS: &str = "--min-hold needs an agent of release 0.6 or later: upgrade the \
-    agent, or restart it after its upgrade";
-
 /// Why one attempt failed.
 enum Failed {
     /// This process was paused while its lease ran out.
@@ -42,8 +35,6 @@ enum Failed {
     PassedOver(String),
     /// The candidate's eligibility has changed, which takes a new request.
     Changed(Result<(), String>),
-    /// The agent is too old for an option of the request.
-    EarlierAgent,
     Final(NotAcquired),
 }
 
@@ -103,9 +94,6 @@ async fn request(
         {
             waiting.has_seen_agent = true;
             cron.note_settings(&status);
-            if !commits_runs(&status) {
-                return Err(NotAcquired::Refused(AGENT_WITHOUT_RUNS.into()));
-            }
             waiting.answer_by = Some(since + cron.patience());
         }
         let outcome = waiting.attempt_while_unchanged(socket, job, left()).await;
@@ -127,7 +115,6 @@ async fn request(
                 }
             }
             Err(Failed::Expired) => {}
-            Err(Failed::EarlierAgent) => return Err(NotAcquired::Refused(EARLIER_AGENT.into())),
             Err(Failed::Changed(eligibility)) => {
                 waiting.eligibility = Some(eligibility);
                 continue;
@@ -163,11 +150,6 @@ async fn request(
         }
         Timer::after(RETRY_INTERVAL).await;
     }
-}
-
-/// Whether the agent knows the requests of cron jobs. Only they keep a job from running twice.
-fn commits_runs(status: &Status) -> bool {
-    status.longest_lease_ms.is_some() && !status.version.starts_with("0.5.")
 }
 
 #[derive(Default)]
@@ -227,8 +209,6 @@ impl Waiting {
             (Err(Failed::Undecided(_) | Failed::Final(NotAcquired::TimedOut(_))), Err(why)) => {
                 Err(Failed::PassedOver(not_eligible(why)))
             }
-            // Such an agent cannot list an ineligible waiter, so this one waits without a request.
-            (Err(Failed::EarlierAgent), Err(why)) => Err(Failed::PassedOver(not_eligible(why))),
             (outcome, _) => outcome,
         }
     }
@@ -288,18 +268,7 @@ impl Waiting {
             wanted = wanted.with_answer_timeout(time);
             asking = asking.with_timeout(time + client.timeout());
         }
-        let has_terms =
-            args.priority != 0 || self.ineligible.is_some() || args.time_to_stop().is_some();
-        let mut lines = match asking.lock_lines(&wanted).await {
-            Err(error) if has_terms && error.is_problem("invalid-request") => {
-                // That field came with the same release as these options.
-                return Err(match client.status().await?.longest_lease_ms {
-                    Some(_) => error.into(),
-                    None => Failed::EarlierAgent,
-                });
-            }
-            lines => lines?,
-        };
+        let mut lines = asking.lock_lines(&wanted).await?;
         self.has_seen_agent = true;
         loop {
             let Some(line) = lines.next().await? else {

@@ -62,8 +62,7 @@ impl Cron<'_> {
     }
 
     pub(super) fn note_settings(&self, status: &Status) {
-        let tolerance = status.outage_tolerance_ms.unwrap_or_default();
-        let delay = Duration::from_millis(tolerance + status.longest_lease_ms.unwrap_or(tolerance));
+        let delay = Duration::from_millis(status.outage_tolerance_ms + status.longest_lease_ms);
         self.patience
             .set(self.patience.get().max(UNDECIDED + delay));
     }

@@ -66,7 +66,7 @@ impl Failover<'_> {
                 }
                 // If this lasts, the lease ends.
                 Err(error) if is_passing(&error) => RETRY_INTERVAL,
-                // An earlier release neither pauses nor backs off.
+                // Only the agent can defer a failover, so it goes ahead.
                 Err(_) => return Some(false),
             };
             let recovers = async {

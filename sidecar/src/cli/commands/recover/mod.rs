@@ -57,8 +57,8 @@ fn parse_wait(text: &str) -> Result<Duration, &'static str> {
 
 pub(crate) async fn run(client: &AsyncClient, args: &RecoverArgs) -> Result<(), Failure> {
     let status: Status = client.ask(&operations::status()).await?;
-    let known = status.longest_lease_ms.map(Duration::from_millis);
-    if let Some(known) = known.filter(|known| args.wait.is_some_and(|wait| wait < *known)) {
+    let known = Duration::from_millis(status.longest_lease_ms);
+    if args.wait.is_some_and(|wait| wait < known) {
         return Err(Failure::Message(format!(
             "nothing was changed: earlier leases may last {}; give at least that with --wait, or \
              omit it",
@@ -72,13 +72,11 @@ pub(crate) async fn run(client: &AsyncClient, args: &RecoverArgs) -> Result<(), 
         &args.survivors,
         Style::of_stdout(),
     ))?;
-    if let Some(wait) = args.wait.or(known) {
-        print_line(format!(
-            "New locks and shards wait {} for earlier leases to end. If this member may have \
-             missed an increase of the timing, give a longer time with --wait.",
-            human(wait)
-        ))?;
-    }
+    print_line(format!(
+        "New locks and shards wait {} for earlier leases to end. If this member may have missed \
+         an increase of the timing, give a longer time with --wait.",
+        human(args.wait.unwrap_or(known))
+    ))?;
     if !args.yes {
         confirm(&status.cluster)?;
     }

@@ -15,6 +15,8 @@ fn member(name: &str, state: &str) -> Member {
 fn plan_lists_survivors_abandoned_members_and_objections() {
     let status: Status = serde_json::from_str(
         r#"{"name":"n1","addr":"127.0.0.1:7946","instance":17,"incarnation":2,"cluster":"prod",
+            "fault_tolerance":1,"outage_tolerance_ms":2000,"lease_ms":3000,"longest_lease_ms":3000,
+            "sessions":0,
             "version":"0.1.0","view":17,"epoch":3,"coordinator":null,"quorum":"lost",
             "role":"voter","voters":["n1","n4","n5"],"members":{},"health":0,
             "lifecycle":"member","pid":99,"uptime_ms":1,"digest":"00000000000000ab","seeds":[],

@@ -175,9 +175,9 @@ pub(crate) struct FaultTolerance {
 
 impl FaultTolerance {
     pub(crate) fn of(status: &Status) -> Option<FaultTolerance> {
-        let now = status.fault_tolerance.filter(|_| status.quorum == "held")?;
+        let now = status.fault_tolerance;
         let full = status.voters.len().saturating_sub(1) as u64 / 2;
-        Some(FaultTolerance { now, full })
+        (status.quorum == "held").then_some(FaultTolerance { now, full })
     }
 
     pub(crate) fn is_reduced(&self) -> bool {

@@ -3,6 +3,8 @@ use crate::cli::output::table::Style;
 use crate::shapes::Status;
 
 const STATUS: &str = r#"{"name":"n1","addr":"127.0.0.1:7946","instance":17,"incarnation":2,"cluster":"dev",
+    "fault_tolerance":1,"outage_tolerance_ms":2000,"lease_ms":3000,"longest_lease_ms":3000,
+    "sessions":0,
     "version":"0.1.0","view":17,"epoch":3,"coordinator":"n2","quorum":"held","role":"voter",
     "voters":["n1","n2","n3"],"lineage":"00000000000000ab0000","conflict":null,
     "memory_failed":false,"members":{"alive":4,"suspect":1,"unreachable":0,"left":0,"dead":2},
@@ -25,6 +27,7 @@ fn status_shows_identity_quorum_and_counters() {
             "n1 at 127.0.0.1:7946 in cluster dev",
             "  phase       member, voter",
             "  quorum      held, 3 voters: n1, n2, n3",
+            "  tolerance   1 voter may fail",
             "  coordinator n2, epoch 3",
             "  view        17 of the cluster with ID 00000000000000ab0000",
             "  members     7: 4 alive, 1 suspect, 2 dead",
