@@ -143,13 +143,13 @@ pub(crate) enum Change {
     },
     /// Removes an instance that left gracefully.
     Left { name: Name, instance: Instance },
-    /// Marks an instance that only some members can reach.
-    Degraded {
+    /// Marks an instance as unreachable, which leaves it in the view.
+    Marked {
         name: Name,
         instance: Instance,
         evidence: Arc<Evidence>,
     },
-    /// Clears the degraded mark.
+    /// Clears the mark.
     Restored { name: Name, instance: Instance },
 }
 
@@ -160,7 +160,7 @@ impl Change {
             Change::Up { name, instance, .. }
             | Change::Dead { name, instance, .. }
             | Change::Left { name, instance }
-            | Change::Degraded { name, instance, .. }
+            | Change::Marked { name, instance, .. }
             | Change::Restored { name, instance } => (name, *instance),
         }
     }
@@ -287,13 +287,13 @@ impl Cut {
                 evidence,
                 ..
             }
-            | Change::Degraded {
+            | Change::Marked {
                 name: subject,
                 evidence,
                 ..
             } if subject == name => Some(Arc::clone(evidence)),
             Change::Dead { .. }
-            | Change::Degraded { .. }
+            | Change::Marked { .. }
             | Change::Up { .. }
             | Change::Left { .. }
             | Change::Restored { .. } => None,

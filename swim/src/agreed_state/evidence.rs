@@ -31,7 +31,7 @@ pub enum Finding {
     NoTestimony,
 }
 
-/// Why the coordinator removed a member or marked it as degraded.
+/// Why the coordinator removed a member or marked it as unreachable.
 ///
 /// ```
 /// use muster_swim::Reason;
@@ -42,9 +42,9 @@ pub enum Finding {
 pub enum Reason {
     /// All or nearly all observers failed to reach the member.
     Unreached,
-    /// Some observers reached the member and others did not. Only earlier releases decide so.
+    /// Some observers reached the member and others did not. Only stored logs contain it.
     Disputed,
-    /// The member stayed degraded for too long. Only earlier releases decide so.
+    /// The member stayed degraded for too long. Only stored logs contain it.
     DegradedTooLong,
     /// An operator requested the removal.
     Operator {
@@ -80,8 +80,8 @@ pub struct Testimony {
     pub weight: u8,
 }
 
-/// The evidence so far about a member that is suspected or degraded. See the example of
-/// [`CaseFile`](crate::CaseFile).
+/// The evidence so far about a member that is suspected or marked as unreachable. See the example
+/// of [`CaseFile`](crate::CaseFile).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OpenCase {
     /// The instance that the case is about.

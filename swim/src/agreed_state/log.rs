@@ -1,13 +1,13 @@
 //! A member's copy of the agreed views: the current roster, and recent cuts for members that are
 //! behind.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use super::Epoch;
 use super::cut::{Change, Cut, Lineage};
 use super::evidence::{Evidence, Reason};
-use super::roster::{Roster, Transition};
+use super::roster::{Roster, RosterEntry, Transition};
 use super::roster_cache::RosterCache;
 use super::signatures::Signature;
 use crate::base::{Time, View, limits};
@@ -23,31 +23,11 @@ pub(crate) struct History {
     bytes: usize,
     /// Recently decided cases, oldest first. They outlive the members that they are about.
     files: VecDeque<DecidedCase>,
-    /// Why members are marked as degraded. Only the cut says that, so it is unknown for the marks
-    /// of a whole roster.
-    impairments: BTreeMap<Name, Impairment>,
+    /// The members that are marked because no observer reaches them (design: Outages). Only a cut
+    /// gives the reason of a mark, so those of a whole roster are missing.
+    unreachable: BTreeSet<Name>,
     /// The last epoch before the current leader took over, if this member has seen that happen.
     previous_epoch: Option<Epoch>,
-}
-
-/// What is wrong with a member that the view marks as degraded (design: Outages).
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Impairment {
-    /// No observer reaches it.
-    Unreachable,
-    /// Some observers reach it, and others do not. Only the previous release commits this.
-    Disputed,
-}
-
-impl Impairment {
-    pub(crate) fn of(reason: &Reason) -> Impairment {
-        match reason {
-            Reason::Unreached => Impairment::Unreachable,
-            Reason::Disputed | Reason::DegradedTooLong | Reason::Operator { .. } => {
-                Impairment::Disputed
-            }
-        }
-    }
 }
 
 /// The record of a decided case.
@@ -84,7 +64,7 @@ impl History {
             cuts: VecDeque::new(),
             bytes: 0,
             files: VecDeque::new(),
-            impairments: BTreeMap::new(),
+            unreachable: BTreeSet::new(),
             previous_epoch: None,
         }
     }
@@ -100,7 +80,7 @@ impl History {
         self.roster = Arc::new(roster);
         self.rosters.share(&mut self.roster);
         self.cuts.clear();
-        self.impairments.clear();
+        self.unreachable.clear();
         self.previous_epoch = None;
         self.bytes = 0;
     }
@@ -130,31 +110,34 @@ impl History {
         files.filter(move |file| file.name.as_str() == name)
     }
 
-    /// Why the view marks this instance as degraded, if it does and the reason is known.
-    pub(crate) fn impairment(&self, name: &str, instance: Instance) -> Option<Impairment> {
-        let impairment = *self.impairments.get(name)?;
-        (self.roster.entry(name)?.instance == instance).then_some(impairment)
+    /// Whether this instance is known to be marked as unreachable.
+    pub(crate) fn is_unreachable(&self, name: &str, instance: Instance) -> bool {
+        let is_in_view = |entry: &RosterEntry| entry.instance == instance;
+        self.unreachable.contains(name) && self.roster.entry(name).is_some_and(is_in_view)
     }
 
-    /// The members that the view marks as unreachable.
+    /// The members that are known to be marked as unreachable.
     pub(crate) fn unreachable(&self) -> impl Iterator<Item = &Name> {
-        let all = self.impairments.iter();
-        all.filter_map(|(name, of)| (*of == Impairment::Unreachable).then_some(name))
+        self.unreachable.iter()
     }
 
-    fn note_impairment(&mut self, change: &Change) {
+    fn note_mark(&mut self, change: &Change) {
         let (name, instance) = change.subject();
-        let is_degraded = |roster: &Roster| {
-            let entry = roster.entry(name.as_str());
-            entry.filter(|of| of.degraded).map(|of| of.instance)
+        let marked_instance = || {
+            let entry = self.roster.entry(name.as_str())?;
+            entry.is_marked.then_some(entry.instance)
         };
-        if let Change::Degraded { evidence, .. } = change
-            && is_degraded(&self.roster) == Some(instance)
+        if let Change::Marked { evidence, .. } = change
+            && marked_instance() == Some(instance)
         {
-            let impairment = Impairment::of(&evidence.reason);
-            self.impairments.insert(name.clone(), impairment);
-        } else if self.impairments.contains_key(name) && is_degraded(&self.roster).is_none() {
-            self.impairments.remove(name);
+            // A stored log may have marks for other reasons.
+            if evidence.reason == Reason::Unreached {
+                self.unreachable.insert(name.clone());
+            } else {
+                self.unreachable.remove(name);
+            }
+        } else if self.unreachable.contains(name) && marked_instance().is_none() {
+            self.unreachable.remove(name);
         }
     }
 
@@ -187,16 +170,16 @@ impl History {
         let (cut, transitions) = self.rosters.apply(&mut self.roster, cut, bytes);
         let view = self.view();
         for change in &cut.changes {
-            self.note_impairment(change);
+            self.note_mark(change);
             let (evidence, removed) = match change {
                 Change::Dead { evidence, .. } => (evidence, true),
                 // It repeats an earlier decision for new members.
-                Change::Degraded { evidence, .. }
+                Change::Marked { evidence, .. }
                     if evidence.reason == Reason::Unreached && evidence.testimonies.is_empty() =>
                 {
                     continue;
                 }
-                Change::Degraded { evidence, .. } => (evidence, false),
+                Change::Marked { evidence, .. } => (evidence, false),
                 Change::Up { .. } | Change::Left { .. } | Change::Restored { .. } => continue,
             };
             let (name, instance) = change.subject();

@@ -19,7 +19,7 @@ pub(crate) use cut::{Change, Cut, Leader, Voter, Voters};
 pub use cut::{Lineage, Verdict};
 pub use evidence::{Evidence, Finding, OpenCase, Reason, Testimony};
 pub(crate) use format::Format;
-pub(crate) use log::{CatchUp, History, Impairment, Signed};
+pub(crate) use log::{CatchUp, History, Signed};
 pub(crate) use merge::{Meeting, is_alone, meet, names_clash};
 pub(crate) use migrations::{NOTE_PREFIX, is_note};
 pub use roster::RosterEntry;

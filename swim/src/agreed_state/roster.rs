@@ -21,7 +21,7 @@ use crate::members::{Instance, Name};
 /// # let (mut node, mut now) = founder()?;
 /// for entry in node.standings() {
 ///     assert_eq!(entry.name.as_str(), "anna");
-///     assert!(!entry.degraded);
+///     assert!(!entry.is_marked);
 /// }
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
@@ -33,8 +33,8 @@ pub struct RosterEntry {
     pub instance: Instance,
     /// The view that admitted it.
     pub since: View,
-    /// Whether only some members can reach it.
-    pub degraded: bool,
+    /// Whether the voters have marked it as unreachable.
+    pub is_marked: bool,
     /// How often the name was removed recently. The count restarts after an hour in the view.
     pub removals: u8,
 }
@@ -104,9 +104,9 @@ pub(crate) enum Transition {
     Replaced(Name, Instance),
     /// The instance was removed from the view.
     Gone(Name, Instance, Verdict),
-    /// The instance was marked as degraded.
-    Degraded(Name, Instance),
-    /// The instance is no longer degraded.
+    /// The instance was marked as unreachable.
+    Marked(Name, Instance),
+    /// The instance is no longer marked.
     Restored(Name, Instance),
 }
 
@@ -117,7 +117,7 @@ impl Transition {
             Transition::Up(name, _)
             | Transition::Replaced(name, _)
             | Transition::Gone(name, ..)
-            | Transition::Degraded(name, _)
+            | Transition::Marked(name, _)
             | Transition::Restored(name, _) => name,
         }
     }
@@ -269,7 +269,7 @@ impl Roster {
         Some((verdict, view))
     }
 
-    /// The verdict on an instance, its view, and whether the instance is degraded. One lookup
+    /// The verdict on an instance, its view, and whether the instance is marked. One lookup
     /// returns all three, because they are needed every time a member is reported.
     pub(crate) fn agreed_on(
         &self,
@@ -280,7 +280,7 @@ impl Roster {
         if let Some(entry) = entry
             && entry.instance == instance
         {
-            return Some((Verdict::Up, entry.since, entry.degraded));
+            return Some((Verdict::Up, entry.since, entry.is_marked));
         }
         // A verdict is final, even if a newer instance has been admitted since.
         if let Some(removal) = self.removed.get(name)
@@ -380,13 +380,13 @@ impl Roster {
             Change::Left { name, instance } => {
                 self.remove(name, *instance, Verdict::Left, 0, transitions);
             }
-            Change::Degraded { name, instance, .. } => {
-                if self.set_degraded(name, *instance, true) {
-                    transitions.push(Transition::Degraded(name.clone(), *instance));
+            Change::Marked { name, instance, .. } => {
+                if self.set_marked(name, *instance, true) {
+                    transitions.push(Transition::Marked(name.clone(), *instance));
                 }
             }
             Change::Restored { name, instance } => {
-                if self.set_degraded(name, *instance, false) {
+                if self.set_marked(name, *instance, false) {
                     transitions.push(Transition::Restored(name.clone(), *instance));
                 }
             }
@@ -407,7 +407,7 @@ impl Roster {
             name: name.clone(),
             instance,
             since: self.head.view,
-            degraded: false,
+            is_marked: false,
             removals,
         };
         match self.place(name.as_str()) {
@@ -461,15 +461,15 @@ impl Roster {
         }
     }
 
-    fn set_degraded(&mut self, name: &Name, instance: Instance, degraded: bool) -> bool {
+    fn set_marked(&mut self, name: &Name, instance: Instance, is_marked: bool) -> bool {
         let Ok(at) = self.place(name.as_str()) else {
             return false;
         };
         let entry = &mut self.entries[at];
-        if entry.instance != instance || entry.degraded == degraded {
+        if entry.instance != instance || entry.is_marked == is_marked {
             return false;
         }
-        entry.degraded = degraded;
+        entry.is_marked = is_marked;
         true
     }
 

@@ -355,7 +355,7 @@ pub struct CaseFile {
     pub view: View,
     /// When this node learned of the decision.
     pub at: Time,
-    /// True if the member was removed, false if it was marked as degraded.
+    /// True if the member was removed, false if it was marked as unreachable.
     pub removed: bool,
     /// The reason and the observers' reports.
     pub evidence: Arc<Evidence>,

@@ -78,8 +78,8 @@ fn left(of: &str, instance: u64) -> Change {
     }
 }
 
-fn degraded(of: &str, instance: u64) -> Change {
-    Change::Degraded {
+fn marked(of: &str, instance: u64) -> Change {
+    Change::Marked {
         name: name(of),
         instance: Instance(instance),
         evidence: Arc::new(Evidence {

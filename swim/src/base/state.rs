@@ -17,8 +17,9 @@ pub enum State {
     Alive,
     /// Another member could not reach it. It can still refute the suspicion.
     Suspect,
-    /// It loses far more packets than its peers; see [`Node::loss`](crate::Node::loss). A
-    /// coordinator of the previous release also marks a member that only some others reach.
+    /// It loses far more packets than its peers; see [`Node::loss`](crate::Node::loss). A member
+    /// that answers, but is marked as unreachable, also has this state on a node without a quorum
+    /// or without the cut that marked it.
     Degraded,
     /// The voters agreed that no member reaches it, or it did not refute a suspicion in time. It
     /// may come back.

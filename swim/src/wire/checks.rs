@@ -273,7 +273,7 @@ fn assert_cut_within_limits(cut: &Cut) {
     cut.voters.iter().for_each(assert_voters_within_limits);
     for change in &cut.changes {
         match change {
-            Change::Dead { evidence, .. } | Change::Degraded { evidence, .. } => {
+            Change::Dead { evidence, .. } | Change::Marked { evidence, .. } => {
                 assert!(evidence.testimonies.len() <= limits::TESTIMONIES);
             }
             Change::Up { .. } | Change::Left { .. } | Change::Restored { .. } => {}

@@ -319,7 +319,7 @@ impl Coordinator {
         });
         let abandoned = std::mem::take(&mut self.abandoned);
         if let Some(mut term) = self.active(learner) {
-            term.monitor_all_degraded(cx);
+            term.monitor_all_marked(cx);
             let me = cx.me.name.clone();
             for name in abandoned {
                 term.remove_on_request(&name, false, &me, cx);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::ActiveTerm;
 use super::arbitration::{Ruling, removals_after};
 use crate::agreed_state::{
-    Change, Cut, Evidence, History, Impairment, Reason, ShortName, StateUpdate, is_note,
+    Change, Cut, Evidence, History, Reason, ShortName, StateUpdate, is_note,
 };
 use crate::agreement::{LocalVoter, NodeState, RoleContext};
 use crate::base::limits;
@@ -39,7 +39,7 @@ impl Capacity {
 /// An upper bound on the encoded size of a change.
 pub(crate) fn encoded_size_bound(change: &Change) -> usize {
     let evidence = match change {
-        Change::Dead { evidence, .. } | Change::Degraded { evidence, .. } => {
+        Change::Dead { evidence, .. } | Change::Marked { evidence, .. } => {
             let operator = match &evidence.reason {
                 Reason::Operator { at } => at.as_str().len() + 2,
                 Reason::Unreached | Reason::Disputed | Reason::DegradedTooLong => 0,
@@ -90,7 +90,7 @@ impl ActiveTerm<'_> {
         changes
     }
 
-    /// A new member has received the whole roster, which does not say why a member is degraded.
+    /// A new member has received the whole roster, which does not say why a member is marked.
     fn repeat_unreachable(&self, changes: &mut Vec<Change>, capacity: &mut Capacity) {
         for name in self
             .learner
@@ -108,7 +108,7 @@ impl ActiveTerm<'_> {
                 testimonies: Vec::new(),
                 took_ms: 0,
             });
-            let change = Change::Degraded {
+            let change = Change::Marked {
                 name: name.clone(),
                 instance,
                 evidence,
@@ -229,11 +229,11 @@ impl ActiveTerm<'_> {
                 removals: self.removals_after(name, cx),
                 evidence: evidence.clone(),
             },
-            Ruling::Degrade {
+            Ruling::MarkUnreachable {
                 name,
                 instance,
                 evidence,
-            } => Change::Degraded {
+            } => Change::Marked {
                 name: name.clone(),
                 instance: *instance,
                 evidence: evidence.clone(),
@@ -297,11 +297,10 @@ impl ActiveTerm<'_> {
                     && !roster.is_condemned(name.as_str(), instance)
             }
             Change::Dead { .. } | Change::Left { .. } => is_member,
-            Change::Degraded { evidence, .. } => {
-                let wanted = Impairment::of(&evidence.reason);
-                is_member && self.learner.impairment(name.as_str(), instance) != Some(wanted)
+            Change::Marked { .. } => {
+                is_member && !self.learner.is_marked_unreachable(name.as_str(), instance)
             }
-            Change::Restored { .. } => entry.is_some_and(|entry| is_member && entry.degraded),
+            Change::Restored { .. } => entry.is_some_and(|entry| is_member && entry.is_marked),
         }
     }
 }

@@ -53,7 +53,7 @@ impl ActiveTerm<'_> {
         let (Transition::Up(name, _)
         | Transition::Gone(name, ..)
         | Transition::Replaced(name, _)
-        | Transition::Degraded(name, _)
+        | Transition::Marked(name, _)
         | Transition::Restored(name, _)) = transition;
         self.term.flapping.forget(name);
         match transition {
@@ -89,7 +89,7 @@ impl ActiveTerm<'_> {
                 }
                 self.term.arbitration.on_gone(name, cx.now);
             }
-            Transition::Degraded(name, instance) => self.monitor_degraded(name, *instance, cx),
+            Transition::Marked(name, instance) => self.monitor_marked(name, *instance, cx),
             Transition::Restored(name, instance) => {
                 if *name != cx.me.name {
                     self.term.flapping.watch(name, cx.now);
@@ -121,34 +121,34 @@ impl ActiveTerm<'_> {
             !(present && matches!(change, Change::Dead { .. }))
         });
         self.term.arbitration.recheck_cases(&voters, pause, cx.now);
-        self.monitor_all_degraded(cx);
+        self.monitor_all_marked(cx);
     }
 
-    /// Resumes monitoring of the members that the view marks as degraded.
-    pub(super) fn monitor_all_degraded(&mut self, cx: &mut RoleContext<'_>) {
+    /// Resumes monitoring of the members that the view marks.
+    pub(super) fn monitor_all_marked(&mut self, cx: &mut RoleContext<'_>) {
         let entries = self.learner.roster().map(|roster| roster.entries());
-        let degraded: Vec<(Name, Instance)> = entries
+        let marked: Vec<(Name, Instance)> = entries
             .unwrap_or_default()
             .iter()
-            .filter(|entry| entry.degraded)
+            .filter(|entry| entry.is_marked)
             .map(|entry| (entry.name.clone(), entry.instance))
             .collect();
-        for (name, instance) in degraded {
-            self.monitor_degraded(&name, instance, cx);
+        for (name, instance) in marked {
+            self.monitor_marked(&name, instance, cx);
         }
     }
 
-    /// Monitors a member that the view marks as degraded, until it is restored or removed.
-    fn monitor_degraded(&mut self, name: &Name, instance: Instance, cx: &mut RoleContext<'_>) {
+    /// Monitors a member that the view marks, until it is restored or removed.
+    fn monitor_marked(&mut self, name: &Name, instance: Instance, cx: &mut RoleContext<'_>) {
         if *name == cx.me.name {
-            // A majority of the voters can reach the coordinator, so it is not degraded.
+            // A majority of the voters can reach the coordinator, so its mark is outdated.
             let name = name.clone();
             return self.queue_urgent(Change::Restored { name, instance });
         }
-        let impairment = self.learner.impairment(name.as_str(), instance);
+        let is_unreachable = self.learner.is_marked_unreachable(name.as_str(), instance);
         self.term
             .arbitration
-            .on_degraded(name, instance, impairment, cx.now);
+            .on_marked(name, instance, is_unreachable, cx.now);
     }
 }
 

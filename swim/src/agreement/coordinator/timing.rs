@@ -163,6 +163,6 @@ fn is_absence(change: &Change, retired: &[Name]) -> bool {
             !retired.contains(name) && !matches!(evidence.reason, Reason::Operator { .. })
         }
         Change::Left { name, .. } => !retired.contains(name),
-        Change::Up { .. } | Change::Degraded { .. } | Change::Restored { .. } => false,
+        Change::Up { .. } | Change::Marked { .. } | Change::Restored { .. } => false,
     }
 }

@@ -131,9 +131,9 @@ impl Learner {
             let (name, instance) = (&old.name, old.instance);
             match roster.entry(name.as_str()) {
                 Some(new) if new.instance == instance => {
-                    if new.degraded != old.degraded {
-                        let transition = if new.degraded {
-                            Transition::Degraded
+                    if new.is_marked != old.is_marked {
+                        let transition = if new.is_marked {
+                            Transition::Marked
                         } else {
                             Transition::Restored
                         };

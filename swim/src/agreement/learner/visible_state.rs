@@ -1,7 +1,7 @@
 //! The state of a member as clients see it, with its verdict taken into account.
 
 use super::Learner;
-use crate::agreed_state::{History, Impairment, Verdict};
+use crate::agreed_state::{History, Verdict};
 use crate::agreement::{NodeState, VisibleState};
 use crate::base::State;
 use crate::members::{Instance, Member, MemberId};
@@ -25,21 +25,22 @@ impl Learner {
                 .map(|end| (Verdict::of_end(end), end.view, false)));
         let state = member.state();
         let is_unreachable = !is_self && self.is_unreachable(name, instance);
-        let state = agreed.map_or(state, |(verdict, _, degraded)| {
-            state_with_verdict(verdict, (degraded, is_unreachable), state)
+        let state = agreed.map_or(state, |(verdict, _, is_marked)| {
+            state_with_verdict(verdict, (is_marked, is_unreachable), state)
         });
         (state, agreed.map(|(verdict, ..)| verdict))
     }
 
-    /// Why the view marks this instance as degraded, if it does and the reason is known.
-    pub(crate) fn impairment(&self, name: &str, instance: Instance) -> Option<Impairment> {
-        self.history.as_ref()?.impairment(name, instance)
+    /// Whether this member has seen a cut mark the instance as unreachable, and none restore it.
+    pub(crate) fn is_marked_unreachable(&self, name: &str, instance: Instance) -> bool {
+        let history = self.history.as_ref();
+        history.is_some_and(|history| history.is_unreachable(name, instance))
     }
 
     /// Whether the voters have agreed that nobody reaches this instance (design: Outages). Without
     /// a quorum they could not take that back, so it does not count then.
     pub(crate) fn is_unreachable(&self, name: &str, instance: Instance) -> bool {
-        !self.announced_lost && self.impairment(name, instance) == Some(Impairment::Unreachable)
+        !self.announced_lost && self.is_marked_unreachable(name, instance)
     }
 
     /// The states that depend on whether there is a quorum.
@@ -53,12 +54,13 @@ impl Learner {
 /// The state to report for a member that has a verdict.
 pub(crate) fn state_with_verdict(
     verdict: Verdict,
-    (is_degraded, is_unreachable): (bool, bool),
+    (is_marked, is_unreachable): (bool, bool),
     state: State,
 ) -> State {
     match verdict {
         Verdict::Up if is_unreachable && state != State::Left => State::Unreachable,
-        Verdict::Up if is_degraded && state == State::Alive => State::Degraded,
+        // The mark came with a whole roster, or there is no quorum that could clear it.
+        Verdict::Up if is_marked && state == State::Alive => State::Degraded,
         Verdict::Up => state,
         Verdict::Dead => State::Dead,
         Verdict::Left => State::Left,

@@ -168,7 +168,7 @@ fn convicted(of: &str, took_ms: u32) -> Change {
 fn a_decided_case_outlives_its_member() {
     let mut history = history();
     apply(&mut history, cut(vec![up("a", 10), up("b", 10)]));
-    apply(&mut history, cut(vec![degraded("b", 10), left("a", 10)]));
+    apply(&mut history, cut(vec![marked("b", 10), left("a", 10)]));
     let at = Time::from_nanos(5);
     let cut = cut(vec![convicted("b", 7)]);
     let signed = (Arc::new(cut.clone()), Signature::invalid());

@@ -2,10 +2,10 @@ use super::*;
 use crate::agreed_state::RosterEntry;
 use crate::base::limits;
 
-/// Formats a roster: members with their instance and `!` if degraded, then removals with verdicts.
+/// Formats a roster: members with their instance and `!` if marked, then removals with verdicts.
 fn describe(roster: &Roster) -> String {
     let entry = |held: &RosterEntry| {
-        let mark = if held.degraded { "!" } else { "" };
+        let mark = if held.is_marked { "!" } else { "" };
         format!("{}{}{mark}", held.name, held.instance)
     };
     let removal = |gone: &Removal| format!("-{}{}{}", gone.name, gone.instance, gone.verdict);
@@ -14,10 +14,10 @@ fn describe(roster: &Roster) -> String {
     all.join(" ")
 }
 
-/// Applies one change to a roster with `a10`, the degraded `b10`, and the dead `c10`.
+/// Applies one change to a roster with `a10`, the marked `b10`, and the dead `c10`.
 fn after(change: Change) -> (String, Vec<Transition>) {
     let mut roster = roster_of(&["a", "b", "c"]);
-    roster.apply(&cut(vec![degraded("b", 10), dead("c", 10)]));
+    roster.apply(&cut(vec![marked("b", 10), dead("c", 10)]));
     let transitions = roster.apply(&cut(vec![change]));
     roster.check_invariants();
     assert_eq!(roster.head.view, View(3), "every cut advances the view");
@@ -72,13 +72,13 @@ fn a_change_takes_effect_only_where_it_applies() {
         (left("b", 11), SAME, vec![]),
         (left("c", 10), SAME, vec![]),
         (
-            degraded("a", 10),
+            marked("a", 10),
             "a10! b10! -c10dead",
-            turned(Transition::Degraded, of("a", 10)),
+            turned(Transition::Marked, of("a", 10)),
         ),
-        (degraded("a", 11), SAME, vec![]),
-        (degraded("b", 10), SAME, vec![]),
-        (degraded("c", 10), SAME, vec![]),
+        (marked("a", 11), SAME, vec![]),
+        (marked("b", 10), SAME, vec![]),
+        (marked("c", 10), SAME, vec![]),
         (
             restored("b", 10),
             "a10 b10 -c10dead",

@@ -11,7 +11,7 @@ fn any_change() -> impl Strategy<Value = Change> {
         0 => up(of, instance),
         1 => dead(of, instance),
         2 => left(of, instance),
-        3 => degraded(of, instance),
+        3 => marked(of, instance),
         _ => restored(of, instance),
     })
 }
@@ -33,7 +33,7 @@ fn any_cut() -> impl Strategy<Value = Cut> {
 /// Asserts that a reported change matches the resulting roster.
 fn assert_matches_roster(roster: &Roster, transition: &Transition) {
     match transition {
-        Transition::Up(of, _) | Transition::Degraded(of, _) | Transition::Restored(of, _) => {
+        Transition::Up(of, _) | Transition::Marked(of, _) | Transition::Restored(of, _) => {
             // A later change in the same cut may already have undone it.
             assert!(roster.entry(of.as_str()).is_some() || roster.removal(of.as_str()).is_some());
         }

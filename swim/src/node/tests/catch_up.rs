@@ -52,7 +52,7 @@ pub(super) fn entry(of: &str, instance: u64) -> RosterEntry {
         name: name(of),
         instance: Instance(instance),
         since: View(1),
-        degraded: false,
+        is_marked: false,
         removals: 0,
     }
 }

@@ -104,7 +104,7 @@ fn loss_event(
         .agreed
         .roster()
         .and_then(|roster| roster.entry(info.name.as_str()));
-    let is_marked = entry.is_some_and(|entry| entry.instance == info.instance && entry.degraded);
+    let is_marked = entry.is_some_and(|entry| entry.instance == info.instance && entry.is_marked);
     let was_degraded =
         before.is_some_and(|held| has_loss(held) || is_marked && held.status == Status::Alive);
     if info.state == State::Degraded && has_loss(after) && !was_degraded {

@@ -281,10 +281,10 @@ fn with_verdict(mut info: MemberInfo, agreed: &Replica) -> MemberInfo {
     };
     let name = info.name.as_str();
     info.voter = roster.is_voter(name);
-    if let Some((verdict, view, degraded)) = roster.agreed_on(name, info.instance) {
+    if let Some((verdict, view, is_marked)) = roster.agreed_on(name, info.instance) {
         (info.verdict, info.view) = (Some(verdict), view);
         let is_unreachable = !info.is_self && agreed.is_unreachable(name, info.instance);
-        info.state = state_with_verdict(verdict, (degraded, is_unreachable), info.state);
+        info.state = state_with_verdict(verdict, (is_marked, is_unreachable), info.state);
     }
     info
 }

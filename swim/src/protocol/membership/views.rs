@@ -140,15 +140,15 @@ impl Membership {
                 self.on_removed(name, *instance, EventKind::Dead { cause }, cx);
             }
             // The event for an unreachable member is a side effect, unless a hint came first.
-            Transition::Degraded(name, instance)
+            Transition::Marked(name, instance)
                 if cx.agreed.is_unreachable(name.as_str(), *instance) =>
             {
                 self.note_host_failure(name, evidence().as_deref(), cx);
             }
             // Its loss has been reported already.
-            Transition::Degraded(name, _)
+            Transition::Marked(name, _)
                 if self.table.get(name.as_str()).map(Member::state) == Some(State::Degraded) => {}
-            Transition::Degraded(name, instance) => {
+            Transition::Marked(name, instance) => {
                 let kind = EventKind::Degraded {
                     evidence: evidence(),
                 };

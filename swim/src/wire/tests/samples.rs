@@ -255,12 +255,12 @@ fn changes() -> Vec<Change> {
             name: name("n3"),
             instance: INSTANCE,
         }),
-        Change::Left { .. } => Some(Change::Degraded {
+        Change::Left { .. } => Some(Change::Marked {
             name: name("n5"),
             instance: INSTANCE,
             evidence: Arc::new(evidence(Reason::Disputed)),
         }),
-        Change::Degraded { .. } => Some(Change::Restored {
+        Change::Marked { .. } => Some(Change::Restored {
             name: name("n6"),
             instance: INSTANCE,
         }),
@@ -295,13 +295,13 @@ fn evidence(reason: Reason) -> Evidence {
 
 /// A sequence of cuts: one with every change, one with every reason, and an empty one.
 fn cuts() -> Vec<Signed> {
-    let degraded = |reason| Change::Degraded {
+    let marked = |reason| Change::Marked {
         name: name("n5"),
         instance: INSTANCE,
         evidence: Arc::new(evidence(reason)),
     };
     let each_reason = Cut {
-        changes: reasons().into_iter().map(degraded).collect(),
+        changes: reasons().into_iter().map(marked).collect(),
         ..Cut::default()
     };
     [cut(), each_reason, Cut::default()]
@@ -320,12 +320,12 @@ pub(super) fn head() -> RosterHead {
     }
 }
 
-fn entry(of: &str, degraded: bool) -> RosterEntry {
+fn entry(of: &str, is_marked: bool) -> RosterEntry {
     RosterEntry {
         name: name(of),
         instance: INSTANCE,
         since: View(7),
-        degraded,
+        is_marked,
         removals: 1,
     }
 }
@@ -481,7 +481,7 @@ pub(super) fn longest_standing(number: usize) -> RosterEntry {
         name: numbered(number),
         instance: Instance(u64::MAX),
         since: View(u64::MAX),
-        degraded: true,
+        is_marked: true,
         removals: u8::MAX,
     }
 }

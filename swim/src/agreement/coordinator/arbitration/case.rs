@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::degraded::Degraded;
+use super::marks::Mark;
 use super::weights::{CORROBORATED, FailureKind, Tally};
 use crate::agreed_state::{Evidence, Finding, Reason, Testimony};
 use crate::base::{ProbeFailure, Time, limits};
@@ -129,7 +129,7 @@ pub(super) struct Case {
     /// When the inquiry starts that can convict a silent host. It is set until the subject answers
     /// any observer, or refutes.
     pub(super) last_inquiry_at: Option<Time>,
-    pub(super) degraded: Option<Degraded>,
+    pub(super) mark: Option<Mark>,
     /// The cached result of [`Case::is_in_flux`], on which other cases depend.
     pub(super) in_flux: bool,
     /// The first accuser, its finding and the time. Kept even if it reports again.
@@ -155,7 +155,7 @@ impl Case {
             unclear: 0,
             stall_deadline: None,
             last_inquiry_at: None,
-            degraded: None,
+            mark: None,
             in_flux: false,
             first: None,
         }
@@ -416,11 +416,11 @@ impl Case {
         }
     }
 
-    /// Whether the case is open only because the member is degraded, with no removal pending.
-    pub(super) fn is_only_degraded(&self) -> bool {
+    /// Whether the case is open only because the member is marked, with no removal pending.
+    pub(super) fn is_only_marked(&self) -> bool {
         match self.stage {
             Stage::Doubted { .. } | Stage::Inquiry { .. } | Stage::Recess { .. } => {
-                self.degraded.is_some()
+                self.mark.is_some()
             }
             Stage::Convicted { .. } | Stage::Decided { .. } => false,
         }
@@ -592,7 +592,7 @@ impl Case {
             self.is_in_flux(),
             "the cached flag of {name} is stale"
         );
-        assert!(!matches!(self.stage, Stage::Doubted { .. }) || self.degraded.is_none());
+        assert!(!matches!(self.stage, Stage::Doubted { .. }) || self.mark.is_none());
     }
 }
 

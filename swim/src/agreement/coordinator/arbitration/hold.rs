@@ -15,7 +15,7 @@ use std::time::Duration;
 use super::case::{Case, Stage};
 use super::weights::{self, FailureKind};
 use super::{Arbitration, Order, Ruling, inquiry};
-use crate::agreed_state::{Impairment, Reason};
+use crate::agreed_state::Reason;
 use crate::base::{Time, limits};
 use crate::members::{Instance, Name};
 
@@ -44,7 +44,7 @@ pub(super) fn held_until(case: &Case, since: Time) -> Time {
 fn is_certain(case: &Case) -> bool {
     let is_cut_off =
         matches!(case.stage, Stage::Convicted { kind, .. } if kind == FailureKind::CutOff);
-    !is_cut_off || case.impairment() == Some(Impairment::Unreachable)
+    !is_cut_off || case.is_marked_unreachable()
 }
 
 /// Members that were removed in the last minute and have not returned.
@@ -161,9 +161,7 @@ impl Arbitration {
                     end = Some(end.map_or(ends, |end| end.min(ends)));
                     certain |= is_certain(case);
                 }
-                Stage::Inquiry { .. }
-                    if case.degraded.is_none() || case.last_inquiry_at.is_some() =>
-                {
+                Stage::Inquiry { .. } if case.mark.is_none() || case.last_inquiry_at.is_some() => {
                     any = true;
                     others |= case.in_flux || case.is_refused();
                 }

@@ -184,7 +184,7 @@ impl Arbitration {
         let Some(case) = self.cases.get_mut(subject) else {
             return;
         };
-        if case.degraded.is_some() {
+        if case.mark.is_some() {
             // A refutation shows that the process runs, but not that it is reachable.
             (case.stall_deadline, case.last_inquiry_at) = (None, None);
             if matches!(case.stage, Stage::Recess { .. } | Stage::Convicted { .. }) {

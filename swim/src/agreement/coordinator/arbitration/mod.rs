@@ -18,10 +18,10 @@
 //! chooses witnesses, performs the orders, and reports what was committed.
 
 mod case;
-mod degraded;
 mod early;
 mod hold;
 mod inquiry;
+mod marks;
 mod outage;
 mod outcome;
 mod readmission;
@@ -35,7 +35,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::agreed_state::{Evidence, Finding, Impairment, OpenCase, Reason};
+use crate::agreed_state::{Evidence, Finding, OpenCase, Reason};
 use crate::base::{ProbeFailure, ProtocolSettings, Time, limits};
 use crate::members::{Instance, Name, RoundTrip};
 use case::Case;
@@ -105,19 +105,19 @@ pub(crate) enum Ruling {
         evidence: Arc<Evidence>,
     },
     /// No member can reach it, so it is marked as unreachable.
-    Degrade {
+    MarkUnreachable {
         name: Name,
         instance: Instance,
         evidence: Arc<Evidence>,
     },
-    /// It is no longer degraded.
+    /// It is reached again, so its mark is cleared.
     Restore { name: Name, instance: Instance },
 }
 
 impl Ruling {
     pub(crate) fn subject(&self) -> &Name {
         let (Ruling::Convict { name, .. }
-        | Ruling::Degrade { name, .. }
+        | Ruling::MarkUnreachable { name, .. }
         | Ruling::Restore { name, .. }) = self;
         name
     }
@@ -126,7 +126,7 @@ impl Ruling {
     pub(crate) fn convicts(&self) -> bool {
         match self {
             Ruling::Convict { .. } => true,
-            Ruling::Degrade { .. } | Ruling::Restore { .. } => false,
+            Ruling::MarkUnreachable { .. } | Ruling::Restore { .. } => false,
         }
     }
 }
@@ -245,16 +245,15 @@ impl Arbitration {
         opened
     }
 
-    /// Records that the view marks a member as degraded. Called on commit and at the start of a
-    /// term.
+    /// Records that the view marks a member. Called on commit and at the start of a term.
     ///
-    /// A ruling may be committed in a later term than the one that made it. Every degraded member
+    /// A ruling may be committed in a later term than the one that made it. Every marked member
     /// needs a case, or it would never be restored.
-    pub(crate) fn on_degraded(
+    pub(crate) fn on_marked(
         &mut self,
         subject: &Name,
         instance: Instance,
-        impairment: Option<Impairment>,
+        is_unreachable: bool,
         now: Time,
     ) {
         self.clock = now;
@@ -262,12 +261,12 @@ impl Arbitration {
             return;
         }
         self.candidates.remove(subject);
-        self.note_degraded(subject, instance, impairment, now);
+        self.note_mark(subject, instance, is_unreachable, now);
         self.touch(subject, now);
         self.finish(now);
     }
 
-    /// Records that a committed cut restored a degraded member.
+    /// Records that a committed cut restored a marked member.
     pub(crate) fn on_restored(&mut self, subject: &Name, instance: Instance, now: Time) {
         self.clock = now;
         self.note_restored(subject, instance, now);

@@ -9,7 +9,7 @@ use std::time::Duration;
 use super::case::{Cause, Stage};
 use super::weights::FailureKind;
 use super::{Arbitration, inquiry};
-use crate::agreed_state::{Impairment, Reason};
+use crate::agreed_state::Reason;
 use crate::base::{ProtocolSettings, Time};
 use crate::members::Name;
 
@@ -81,7 +81,7 @@ impl Arbitration {
             .get_or_insert(outage.last_inquiry(confirmed));
         if is_last {
             self.convict(subject, FailureKind::CutOff, Reason::Unreached, now);
-        } else if case.impairment() == Some(Impairment::Unreachable) {
+        } else if case.is_marked_unreachable() {
             self.await_answer(subject, now);
         } else {
             self.hold(subject, (FailureKind::CutOff, None), now);
@@ -96,7 +96,7 @@ impl Arbitration {
             .filter_map(|name| self.cases[name].last_inquiry_at)
             .max();
         for subject in subjects {
-            self.degrade(subject, now);
+            self.rule_unreachable(subject, now);
             if let Some(case) = self.cases.get_mut(subject) {
                 case.last_inquiry_at = case.last_inquiry_at.and(latest);
             }

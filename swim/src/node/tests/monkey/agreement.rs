@@ -219,7 +219,7 @@ fn any_change() -> impl Strategy<Value = Change> {
             evidence,
         },
         2 => Change::Left { name, instance },
-        3 => Change::Degraded {
+        3 => Change::Marked {
             name,
             instance,
             evidence,
@@ -305,7 +305,7 @@ fn any_roster() -> impl Strategy<Value = Frame> {
     let numbers = || prop::collection::vec(any_instance(), NAMES.len());
     let parts = (any_head(), of(), numbers(), of(), numbers(), any::<bool>());
     let last = prop::bool::weighted(0.8);
-    (parts, last).prop_map(|((head, here, instances, gone, ends, degraded), last)| {
+    (parts, last).prop_map(|((head, here, instances, gone, ends, is_marked), last)| {
         let mut here: Vec<RosterEntry> = here
             .into_iter()
             .zip(instances)
@@ -313,7 +313,7 @@ fn any_roster() -> impl Strategy<Value = Frame> {
                 name: name(of),
                 instance,
                 since: View(0),
-                degraded,
+                is_marked,
                 removals: u8::MAX,
             })
             .collect();
@@ -322,7 +322,7 @@ fn any_roster() -> impl Strategy<Value = Frame> {
             name: name(of),
             instance,
             view: View(0),
-            verdict: if degraded {
+            verdict: if is_marked {
                 Verdict::Dead
             } else {
                 Verdict::Left
@@ -459,7 +459,7 @@ fn fit_cut(cut: &mut Cut, node: &Node) {
             }
             Change::Dead { name, instance, .. }
             | Change::Left { name, instance }
-            | Change::Degraded { name, instance, .. }
+            | Change::Marked { name, instance, .. }
             | Change::Restored { name, instance } => {
                 let entry = roster.entry(name.as_str());
                 *instance = entry.map_or(*instance, |entry| entry.instance);

@@ -97,7 +97,7 @@ fn a_deaf_member_that_accuses_its_buddies_is_removed_alone() {
         }
         bench.run(at(30_000));
         assert_eq!(bench.gone(), [6], "spread {spread}");
-        assert!(bench.degraded().is_empty(), "spread {spread}");
+        assert!(bench.marked().is_empty(), "spread {spread}");
     }
 }
 

@@ -134,7 +134,7 @@ fn the_evidence_of_a_long_case_keeps_the_first_report() {
     let rulings = bench.cuts.iter().flat_map(|(_, rulings)| rulings);
     let evidence = rulings.filter_map(|ruling| match ruling {
         Ruling::Convict { evidence, .. } => Some(evidence),
-        Ruling::Degrade { .. } | Ruling::Restore { .. } => None,
+        Ruling::MarkUnreachable { .. } | Ruling::Restore { .. } => None,
     });
     let evidence: Vec<_> = evidence.collect();
     let first = &evidence[0].testimonies[0];
@@ -248,10 +248,10 @@ fn a_witness_keeps_its_deadline_across_a_lease_gap() {
 
 #[test]
 fn testimonies_are_listed_in_order_of_arrival() {
-    // Witnesses probe a degraded member before anyone accuses it.
+    // Witnesses probe a marked member before anyone accuses it.
     let mut bench = Bench::new(50, 5);
     bench.set(21, Condition::Mute);
-    bench.degraded_in_view(20);
+    bench.marked_in_view(20);
     bench.report(at(100), 30, 20, ProbeFailure::Stalled);
     bench.report(at(200), 30, 20, ProbeFailure::Stalled);
     bench.run(at(300));

@@ -32,7 +32,7 @@ fn a_half_reachable_member_gets_no_ruling() {
 fn an_unreachable_member_that_half_reach_again_is_restored() {
     let mut bench = Bench::new(50, 5);
     bench.set(20, Condition::Gray);
-    bench.degraded_in_view(20);
+    bench.marked_in_view(20);
     bench.run(at(5_000));
     assert_eq!(bench.restored().len(), 1);
     assert!(bench.gone().is_empty());
@@ -85,17 +85,17 @@ fn a_disputed_member_is_asked_about_at_a_bounded_rate() {
 }
 
 #[test]
-fn a_new_coordinator_restores_a_member_that_was_degraded_earlier() {
+fn a_new_coordinator_restores_a_member_that_was_marked_earlier() {
     let mut bench = Bench::new(50, 5);
-    bench.degraded_in_view(20);
-    bench.degraded_in_view(20);
+    bench.marked_in_view(20);
+    bench.marked_in_view(20);
     assert_eq!(bench.planned.len(), 1, "only one case is opened");
     bench.run(at(1_000));
     assert_eq!(bench.restored().len(), 1);
 }
 
 #[test]
-fn a_degradation_committed_in_the_next_term_is_still_restored() {
+fn a_mark_committed_in_the_next_term_is_still_restored() {
     // The new term starts before the commit, with or without a case of its own for the member.
     for accusers in 0..3 {
         let mut bench = Bench::new(50, 5);
@@ -103,7 +103,7 @@ fn a_degradation_committed_in_the_next_term_is_still_restored() {
             bench.report(at(0), 18 + 4 * by, 20, ProbeFailure::CutOff);
         }
         bench.run(at(1));
-        bench.degraded_in_view(20);
+        bench.marked_in_view(20);
         bench.run(at(60_000));
         assert_eq!(bench.restored().len(), 1, "{accusers} accusers");
         assert!(bench.arbitration.open_case(&name(20)).is_none());
@@ -114,7 +114,7 @@ fn a_degradation_committed_in_the_next_term_is_still_restored() {
 #[test]
 fn a_committed_restoration_closes_the_case() {
     let mut bench = Bench::new(50, 5);
-    bench.degraded_in_view(20);
+    bench.marked_in_view(20);
     bench
         .arbitration
         .on_restored(&name(20), INSTANCE, bench.now);
@@ -135,10 +135,10 @@ fn slow_witnesses_do_not_remove_a_member_that_answers_the_coordinator() {
 }
 
 #[test]
-fn a_refutation_restarts_the_stall_timeout_of_a_degraded_member() {
+fn a_refutation_restarts_the_stall_timeout_of_a_marked_member() {
     let mut bench = Bench::new(50, 5);
     bench.set(20, Condition::Stalled(at(10_000)));
-    bench.degraded_in_view(20);
+    bench.marked_in_view(20);
     bench.refute(at(5_000), 20);
     bench.run(at(60_000));
     assert!(bench.gone().is_empty(), "{:?}", bench.convicted());

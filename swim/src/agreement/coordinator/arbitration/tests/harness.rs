@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::agreed_state::{Finding, Impairment, Reason};
+use crate::agreed_state::{Finding, Reason};
 use crate::agreement::coordinator::arbitration::{Arbitration, Order, ProbePlan, Report, Ruling};
 use crate::base::{ProbeFailure, ProtocolSettings, Time};
 use crate::members::{Instance, Name};
@@ -292,14 +292,10 @@ impl Bench {
         self.drain();
     }
 
-    /// Simulates a view that marks the member as degraded.
-    pub(super) fn degraded_in_view(&mut self, number: usize) {
-        self.arbitration.on_degraded(
-            &name(number),
-            INSTANCE,
-            Some(Impairment::Disputed),
-            self.now,
-        );
+    /// Simulates a whole roster that marks the member.
+    pub(super) fn marked_in_view(&mut self, number: usize) {
+        self.arbitration
+            .on_marked(&name(number), INSTANCE, false, self.now);
         self.drain();
     }
 
@@ -418,17 +414,17 @@ impl Bench {
         convicted.map(|(_, number, _)| number).collect()
     }
 
-    /// The time and member of each ruling that marks a member as degraded.
-    pub(super) fn degraded(&self) -> Vec<(Time, usize)> {
-        let mut degraded = Vec::new();
+    /// The time and member of each ruling that marks a member.
+    pub(super) fn marked(&self) -> Vec<(Time, usize)> {
+        let mut marked = Vec::new();
         for (when, rulings) in &self.cuts {
             for ruling in rulings {
-                if let Ruling::Degrade { name, .. } = ruling {
-                    degraded.push((*when, number(name)));
+                if let Ruling::MarkUnreachable { name, .. } = ruling {
+                    marked.push((*when, number(name)));
                 }
             }
         }
-        degraded
+        marked
     }
 
     /// The time and member of each ruling that restores a member.

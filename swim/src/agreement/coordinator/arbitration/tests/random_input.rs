@@ -50,7 +50,7 @@ enum Step {
     Admitted {
         subject: usize,
     },
-    Degraded {
+    Marked {
         subject: usize,
         instance: u64,
     },
@@ -125,7 +125,7 @@ fn any_step() -> impl Strategy<Value = Step> {
             .prop_map(|(subject, instance)| Step::Removed { subject, instance }),
         1 => who().prop_map(|subject| Step::Admitted { subject }),
         1 => (who(), instance())
-            .prop_map(|(subject, instance)| Step::Degraded { subject, instance }),
+            .prop_map(|(subject, instance)| Step::Marked { subject, instance }),
         1 => (who(), instance(), any::<u8>()).prop_map(
             |(subject, instance, removals)| Step::Candidate { subject, instance, removals }
         ),
@@ -239,9 +239,9 @@ impl Monkey {
                     .on_removed(&name(*subject), Instance(*instance), now);
             }
             Step::Admitted { subject } => self.arbitration.on_admitted(&name(*subject), now),
-            Step::Degraded { subject, instance } => {
+            Step::Marked { subject, instance } => {
                 self.arbitration
-                    .on_degraded(&name(*subject), Instance(*instance), None, now);
+                    .on_marked(&name(*subject), Instance(*instance), false, now);
             }
             Step::Candidate {
                 subject,
@@ -308,8 +308,8 @@ impl Monkey {
 
     /// Checks that a ruling's evidence is well-formed and sufficient.
     fn check(&self, ruling: &Ruling) {
-        let (Ruling::Convict { name, evidence, .. } | Ruling::Degrade { name, evidence, .. }) =
-            ruling
+        let (Ruling::Convict { name, evidence, .. }
+        | Ruling::MarkUnreachable { name, evidence, .. }) = ruling
         else {
             return;
         };

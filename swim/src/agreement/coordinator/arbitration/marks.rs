@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::case::{Case, Cause, Stage};
 use super::inquiry::RECESS;
 use super::{Arbitration, Order, Ruling};
-use crate::agreed_state::{Impairment, Reason};
+use crate::agreed_state::Reason;
 use crate::base::Time;
 use crate::members::{Instance, Name};
 
@@ -14,26 +14,26 @@ use crate::members::{Instance, Name};
 /// because the member may have failed in the middle of it.
 const DISPUTES: u32 = 2;
 
-/// The state of a member that is marked as degraded, or is about to be.
+/// The mark that a member has in the view, or is about to get.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Degraded {
-    /// `None` if this coordinator did not see the cut that marked it.
-    impairment: Option<Impairment>,
+pub(super) struct Mark {
+    /// False if this coordinator has seen no cut which says that no observer reaches the member.
+    is_unreachable: bool,
 }
 
 impl Case {
-    pub(super) fn impairment(&self) -> Option<Impairment> {
-        self.degraded?.impairment
+    pub(super) fn is_marked_unreachable(&self) -> bool {
+        self.mark.is_some_and(|mark| mark.is_unreachable)
     }
 }
 
 impl Arbitration {
-    /// Keeps a case open for a degraded member until it is restored or removed.
-    pub(super) fn note_degraded(
+    /// Keeps a case open for a marked member until it is restored or removed.
+    pub(super) fn note_mark(
         &mut self,
         subject: &Name,
         instance: Instance,
-        impairment: Option<Impairment>,
+        is_unreachable: bool,
         now: Time,
     ) {
         if let Some(case) = self.cases.get(subject)
@@ -48,10 +48,10 @@ impl Arbitration {
         let first_inquiry = self.first_inquiry(now);
         let case = self.cases.entry(subject.clone());
         let case = case.or_insert_with(|| Case::new(instance, first_inquiry, now));
-        if case.instance != instance || case.degraded.is_some() {
+        if case.instance != instance || case.mark.is_some() {
             return;
         }
-        case.degraded = Some(Degraded { impairment });
+        case.mark = Some(Mark { is_unreachable });
         if let Stage::Doubted { .. } = case.stage {
             self.promote(subject, now);
         } else if !known {
@@ -64,13 +64,13 @@ impl Arbitration {
     /// Closes the case of a restored member, unless it has failed again since the ruling.
     pub(super) fn note_restored(&mut self, subject: &Name, instance: Instance, now: Time) {
         let case = self.cases.get_mut(subject);
-        let Some(case) = case.filter(|of| of.instance == instance && of.is_only_degraded()) else {
+        let Some(case) = case.filter(|of| of.instance == instance && of.is_only_marked()) else {
             return;
         };
         if case.unreached_by() == 0 {
             return self.drop_case(subject);
         }
-        case.degraded = None;
+        case.mark = None;
         if let Stage::Recess { .. } = case.stage {
             self.begin(subject, false, now);
         }
@@ -79,7 +79,7 @@ impl Arbitration {
     /// Handles a reachable subject. Observers that still accuse it lose weight for a while, unless
     /// it has just returned from an outage.
     pub(super) fn close_reached(&mut self, subject: &Name, now: Time) {
-        if self.cases[subject].degraded.is_none() {
+        if self.cases[subject].mark.is_none() {
             self.blame(subject, now);
         }
         self.close_alive(subject);
@@ -96,16 +96,14 @@ impl Arbitration {
         }
         case.end();
         // A member that is back from an outage gets no traffic until the next inquiry.
-        let pause = case
-            .degraded
-            .map_or(RECESS, |_| self.round_trip.min(RECESS));
+        let pause = case.mark.map_or(RECESS, |_| self.round_trip.min(RECESS));
         let until = case.inquiry_started + pause;
         self.recess(subject, Cause::Disputed, until, now);
     }
 
     fn close_alive(&mut self, subject: &Name) {
         let case = &self.cases[subject];
-        if case.degraded.is_some() {
+        if case.mark.is_some() {
             let (name, instance) = (subject.clone(), case.instance);
             self.rulings.push(Ruling::Restore { name, instance });
         }
@@ -113,15 +111,16 @@ impl Arbitration {
     }
 
     /// Emits the ruling that marks a member as unreachable.
-    pub(super) fn degrade(&mut self, subject: &Name, now: Time) {
+    pub(super) fn rule_unreachable(&mut self, subject: &Name, now: Time) {
         let case = &self.cases[subject];
         let evidence = Arc::new(self.evidence(case, Reason::Unreached, now));
         let instance = case.instance;
         if let Some(case) = self.cases.get_mut(subject) {
-            let impairment = Some(Impairment::Unreachable);
-            case.degraded = Some(Degraded { impairment });
+            case.mark = Some(Mark {
+                is_unreachable: true,
+            });
         }
-        self.rulings.push(Ruling::Degrade {
+        self.rulings.push(Ruling::MarkUnreachable {
             name: subject.clone(),
             instance,
             evidence,
