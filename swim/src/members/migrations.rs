@@ -1,8 +1,8 @@
 //! Reads records in which the profile and the summary are text in two reserved tags. Voters have
-//! stored such records, and an agent of release 0.6 sends its own until it has joined a cluster.
+//! stored such records, and the entrance recognizes an unsupported peer by one.
 
 use super::record_fields::{PROFILE, SUMMARY};
-use super::tags::TagsRef;
+use super::tag_map::TagMapRef;
 use super::{Intent, Profile, Summary};
 use crate::base::Epoch;
 use crate::base::config::Timing;
@@ -37,7 +37,7 @@ pub(super) fn is_reserved(key: &str, value: &str) -> bool {
         || key == SUMMARY_KEY && Summary::try_from(value).is_ok()
 }
 
-impl TagsRef<'_> {
+impl TagMapRef<'_> {
     pub(super) fn move_reserved_tags_to_fields(&mut self) {
         self.pairs.retain(|&mut (key, value)| {
             if key == PROFILE_KEY

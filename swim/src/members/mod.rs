@@ -18,6 +18,7 @@ mod service;
 mod statement;
 mod suspicion;
 mod table;
+mod tag_map;
 mod tags;
 
 #[cfg(test)]
@@ -33,6 +34,7 @@ pub(crate) use manifest::{Contents, Manifest, Slot, SlotState, Summary};
 pub use name::{Name, NameError};
 pub(crate) use name::{NameHash, NameRef, check as check_name};
 pub(crate) use profile::{Intent, Profile};
+pub use record_fields::RecordFields;
 pub(crate) use records::Records;
 pub(crate) use round_trip::RoundTrip;
 pub use service::{Service, ServiceDetails, ServiceError};

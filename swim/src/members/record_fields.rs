@@ -1,9 +1,10 @@
-//! The optional fields of a record. They are kept in its [`Tags`], because the fields of the public
-//! type [`Record`](super::Record) are fixed, but they are hidden and have their own limit.
+//! The optional fields of a record.
 
 use std::sync::Arc;
 
-use super::{Instance, Loss, Profile, Summary, Tags};
+use serde::Serialize;
+
+use super::{Instance, Loss, Profile, Summary};
 use crate::base::{Field, Fields};
 
 pub(super) const PROFILE: Field<Profile> = Field::new(1);
@@ -19,112 +20,97 @@ const EPHEMERAL: Field<bool> = Field::new(6);
 /// A bit for each slot of the manifest whose app no earlier instance has had (design: Services).
 const NEW_RUNS: Field<u64> = Field::new(7);
 
-/// All fields as their member encoded them, and the values of those that this release knows.
+/// What a member publishes for the protocol itself. Users do not see it, and it does not count
+/// towards the limits of the tags. See the example of [`Statement`](super::Statement).
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct RecordFields(Option<Arc<Decoded>>);
+
+/// All fields as their member encoded them, and the values of those that are read often.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct RecordFields {
+struct Decoded {
     encoded: Fields,
     profile: Option<Profile>,
     summary: Option<Summary>,
     loss: Option<Box<Loss>>,
 }
 
-impl Tags {
-    pub(crate) fn fields(&self) -> Option<&Fields> {
-        Some(&self.fields.as_ref()?.encoded)
-    }
-
-    pub(crate) fn profile(&self) -> Option<&Profile> {
-        self.fields.as_ref()?.profile.as_ref()
-    }
-
-    pub(crate) fn summary(&self) -> Option<&Summary> {
-        self.fields.as_ref()?.summary.as_ref()
-    }
-
-    pub(crate) fn loss(&self) -> Option<&Loss> {
-        self.fields.as_ref()?.loss.as_deref()
-    }
-
-    pub(crate) fn departure(&self) -> Option<Instance> {
-        self.fields()?.get(DEPARTURE)
-    }
-
-    pub(crate) fn is_stopping(&self) -> bool {
-        self.fields().and_then(|of| of.get(STOPPING)) == Some(true)
-    }
-
-    pub(crate) fn is_ephemeral(&self) -> bool {
-        self.fields().and_then(|fields| fields.get(EPHEMERAL)) == Some(true)
-    }
-
-    pub(crate) fn new_runs(&self) -> u64 {
-        let slots = self.fields().and_then(|fields| fields.get(NEW_RUNS));
-        slots.unwrap_or_default()
-    }
-
-    pub(crate) fn with_fields(&self, encoded: Fields) -> Tags {
-        let mut tags = self.visible();
-        tags.fields = (!encoded.is_empty()).then(|| {
-            Arc::new(RecordFields {
+impl RecordFields {
+    pub(crate) fn decode(encoded: Fields) -> RecordFields {
+        RecordFields((!encoded.is_empty()).then(|| {
+            Arc::new(Decoded {
                 profile: encoded.get(PROFILE),
                 summary: encoded.get(SUMMARY),
                 loss: encoded.get(LOSS).map(Box::new),
                 encoded,
             })
-        });
-        tags
+        }))
     }
 
-    pub(crate) fn with_profile(&self, profile: Option<&Profile>) -> Tags {
-        self.with_fields(
-            self.fields()
-                .unwrap_or(&Fields::default())
-                .with(PROFILE, profile),
-        )
+    /// `None` if there are no fields.
+    pub(crate) fn encoded(&self) -> Option<&Fields> {
+        Some(&self.0.as_ref()?.encoded)
     }
 
-    pub(crate) fn with_summary(&self, summary: Option<&Summary>) -> Tags {
-        self.with_fields(
-            self.fields()
-                .unwrap_or(&Fields::default())
-                .with(SUMMARY, summary),
-        )
+    pub(crate) fn profile(&self) -> Option<&Profile> {
+        self.0.as_ref()?.profile.as_ref()
     }
 
-    pub(crate) fn with_loss(&self, loss: Option<&Loss>) -> Tags {
-        self.with_fields(self.fields().unwrap_or(&Fields::default()).with(LOSS, loss))
+    pub(crate) fn summary(&self) -> Option<&Summary> {
+        self.0.as_ref()?.summary.as_ref()
     }
 
-    pub(crate) fn with_departure(&self, departure: Option<&Instance>) -> Tags {
-        self.with_fields(
-            self.fields()
-                .unwrap_or(&Fields::default())
-                .with(DEPARTURE, departure),
-        )
+    pub(crate) fn loss(&self) -> Option<&Loss> {
+        self.0.as_ref()?.loss.as_deref()
     }
 
-    pub(crate) fn with_stopping(&self, is_stopping: bool) -> Tags {
-        self.with_fields(
-            self.fields()
-                .unwrap_or(&Fields::default())
-                .with(STOPPING, is_stopping.then_some(&true)),
-        )
+    pub(crate) fn departure(&self) -> Option<Instance> {
+        self.encoded()?.get(DEPARTURE)
     }
 
-    pub(crate) fn with_ephemeral(&self, is_ephemeral: bool) -> Tags {
-        self.with_fields(
-            self.fields()
-                .unwrap_or(&Fields::default())
-                .with(EPHEMERAL, is_ephemeral.then_some(&true)),
-        )
+    pub(crate) fn is_stopping(&self) -> bool {
+        self.encoded().and_then(|fields| fields.get(STOPPING)) == Some(true)
     }
 
-    pub(crate) fn with_new_runs(&self, slots: u64) -> Tags {
-        self.with_fields(
-            self.fields()
-                .unwrap_or(&Fields::default())
-                .with(NEW_RUNS, (slots != 0).then_some(&slots)),
-        )
+    pub(crate) fn is_ephemeral(&self) -> bool {
+        self.encoded().and_then(|fields| fields.get(EPHEMERAL)) == Some(true)
+    }
+
+    pub(crate) fn new_runs(&self) -> u64 {
+        let slots = self.encoded().and_then(|fields| fields.get(NEW_RUNS));
+        slots.unwrap_or_default()
+    }
+
+    pub(crate) fn with_profile(&self, profile: Option<&Profile>) -> RecordFields {
+        self.with(PROFILE, profile)
+    }
+
+    pub(crate) fn with_summary(&self, summary: Option<&Summary>) -> RecordFields {
+        self.with(SUMMARY, summary)
+    }
+
+    pub(crate) fn with_loss(&self, loss: Option<&Loss>) -> RecordFields {
+        self.with(LOSS, loss)
+    }
+
+    pub(crate) fn with_departure(&self, departure: Option<&Instance>) -> RecordFields {
+        self.with(DEPARTURE, departure)
+    }
+
+    pub(crate) fn with_stopping(&self, is_stopping: bool) -> RecordFields {
+        self.with(STOPPING, is_stopping.then_some(&true))
+    }
+
+    pub(crate) fn with_ephemeral(&self, is_ephemeral: bool) -> RecordFields {
+        self.with(EPHEMERAL, is_ephemeral.then_some(&true))
+    }
+
+    pub(crate) fn with_new_runs(&self, slots: u64) -> RecordFields {
+        self.with(NEW_RUNS, (slots != 0).then_some(&slots))
+    }
+
+    fn with<T: Serialize>(&self, field: Field<T>, value: Option<&T>) -> RecordFields {
+        let none = Fields::default();
+        RecordFields::decode(self.encoded().unwrap_or(&none).with(field, value))
     }
 
     /// Whether they fail to show that their member supports this version (design: Releases).
@@ -133,9 +119,10 @@ impl Tags {
             .is_none_or(|profile| profile.protocol < version)
     }
 
-    /// The tags of a member that publishes only a profile with this protocol version.
+    /// The fields of a member that publishes only a profile with this protocol version.
     #[cfg(test)]
-    pub(crate) fn of_protocol(version: u8) -> Tags {
-        Tags::default().with_profile(Profile::parse(&format!("{version},0,0,,0,0,0")).as_ref())
+    pub(crate) fn of_protocol(version: u8) -> RecordFields {
+        RecordFields::default()
+            .with_profile(Profile::parse(&format!("{version},0,0,,0,0,0")).as_ref())
     }
 }

@@ -5,12 +5,13 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use serde::{Deserialize, Serialize};
+use serde::ser::SerializeStruct;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::apps::AppsRef;
 use super::name::{NameHash, NameRef};
-use super::tags::TagsRef;
-use super::{Apps, Name, Tags};
+use super::tag_map::{TagMap, TagMapRef};
+use super::{Apps, Name, RecordFields, Tags};
 use crate::base::{State, VoterId, limits};
 
 /// Identifies one run of a member. A later start has a larger number. The sidecar uses the Unix
@@ -79,7 +80,7 @@ impl fmt::Display for Incarnation {
 }
 
 /// A member's description of itself; see the example of [`Statement`].
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record {
     /// The member's name, which is unique in the cluster.
     pub name: Name,
@@ -91,6 +92,8 @@ pub struct Record {
     pub incarnation: Incarnation,
     /// The tags that it publishes.
     pub tags: Tags,
+    /// What it publishes for the protocol.
+    pub fields: RecordFields,
     /// Identifies the storage with which it would vote, if it is eligible.
     pub voter: VoterId,
     /// How many times this process was removed and returned as a new instance. Such a process must
@@ -104,6 +107,32 @@ impl Record {
     /// Where datagrams for this member go, and for whom they are encrypted.
     pub(crate) fn recipient(&self) -> (NameHash, SocketAddr) {
         (NameHash::of(self.name.as_str()), self.addr)
+    }
+}
+
+impl Serialize for Record {
+    /// The layout is that of `RecordRef`, which decodes it.
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let tag_map = TagMap {
+            tags: &self.tags,
+            fields: self.fields.encoded(),
+        };
+        let mut record = serializer.serialize_struct("Record", 8)?;
+        record.serialize_field("name", &self.name)?;
+        record.serialize_field("addr", &self.addr)?;
+        record.serialize_field("instance", &self.instance)?;
+        record.serialize_field("incarnation", &self.incarnation)?;
+        record.serialize_field("tags", &tag_map)?;
+        record.serialize_field("voter", &self.voter)?;
+        record.serialize_field("returns", &self.returns)?;
+        record.serialize_field("apps", &self.apps)?;
+        record.end()
+    }
+}
+
+impl<'de> Deserialize<'de> for Record {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Record, D::Error> {
+        RecordRef::deserialize(deserializer).map(|record| record.to_record())
     }
 }
 
@@ -123,7 +152,7 @@ pub(crate) struct RecordRef<'a> {
     pub(crate) instance: Instance,
     pub(crate) incarnation: Incarnation,
     #[serde(borrow)]
-    pub(crate) tags: TagsRef<'a>,
+    tags: TagMapRef<'a>,
     pub(crate) voter: VoterId,
     pub(crate) returns: u32,
     #[serde(borrow)]
@@ -131,13 +160,13 @@ pub(crate) struct RecordRef<'a> {
 }
 
 impl RecordRef<'_> {
-    /// Whether it has the same version, address, tags and apps as `record`, which must have the
-    /// same name.
+    /// Whether it has the same version, address, tags, fields and apps as `record`, which must
+    /// have the same name.
     pub(crate) fn matches(&self, record: &Record) -> bool {
         debug_assert_eq!(self.name.as_str(), record.name.as_str());
         (self.instance, self.incarnation) == (record.instance, record.incarnation)
             && self.addr == record.addr
-            && self.tags.equals(&record.tags)
+            && self.tags.matches(record)
             && self.apps.equals(&record.apps)
     }
 
@@ -148,6 +177,7 @@ impl RecordRef<'_> {
             instance: self.instance,
             incarnation: self.incarnation,
             tags: self.tags.to_tags(),
+            fields: self.tags.to_fields(),
             voter: self.voter,
             returns: self.returns,
             apps: self.apps.to_apps(),
@@ -183,7 +213,7 @@ pub enum Status {
 /// use std::cmp::Ordering;
 /// use std::sync::Arc;
 ///
-/// use muster_swim::members::precedence;
+/// use muster_swim::members::{RecordFields, precedence};
 /// use muster_swim::{Apps, Incarnation, Instance, Name, Record, Statement, Status, Tags, VoterId};
 ///
 /// let record = Record {
@@ -192,6 +222,7 @@ pub enum Status {
 ///     instance: Instance(1),
 ///     incarnation: Incarnation(0),
 ///     tags: Tags::default(),
+///     fields: RecordFields::default(),
 ///     voter: VoterId::NEVER,
 ///     returns: 0,
 ///     apps: Apps::default(),
@@ -270,7 +301,9 @@ impl Statement {
     /// again, which is no news.
     pub(crate) fn state(&self) -> State {
         match self.status {
-            Status::Alive | Status::Suspect if self.record.tags.loss().is_some() => State::Degraded,
+            Status::Alive | Status::Suspect if self.record.fields.loss().is_some() => {
+                State::Degraded
+            }
             Status::Alive => State::Alive,
             Status::Suspect => State::Suspect,
             Status::Unreachable => State::Unreachable,
@@ -295,8 +328,8 @@ impl Statement {
 /// Orders two statements about the *same name*. The greater one wins.
 ///
 /// This is a total order, so merging is commutative, associative and idempotent. Two instances that
-/// started in the same microsecond are ordered by address, tags and apps, so that all members
-/// choose the same one. See the example of [`Statement`].
+/// started in the same microsecond are ordered by address, tags, fields and apps, so that all
+/// members choose the same one. See the example of [`Statement`].
 pub fn precedence(one: &Statement, other: &Statement) -> Ordering {
     debug_assert_eq!(
         one.record.name, other.record.name,
@@ -306,5 +339,6 @@ pub fn precedence(one: &Statement, other: &Statement) -> Ordering {
         .cmp(&other.rank())
         .then_with(|| one.record.addr.cmp(&other.record.addr))
         .then_with(|| one.record.tags.cmp(&other.record.tags))
+        .then_with(|| one.record.fields.cmp(&other.record.fields))
         .then_with(|| one.record.apps.cmp(&other.record.apps))
 }

@@ -1,19 +1,10 @@
 //! Tags: the key-value pairs that a member publishes.
 
 use std::collections::BTreeMap;
-use std::marker::PhantomData;
 use std::sync::Arc;
 
-use serde::ser::SerializeMap;
-use serde::{Deserialize, Serialize};
-use smallvec::SmallVec;
-
 use super::migrations::is_reserved;
-use super::record_fields::RecordFields;
-use crate::base::{Fields, limits};
-
-/// On the wire, the record's fields follow this key, which no tag can have.
-const FIELDS_KEY: &str = "";
+use crate::base::limits;
 
 /// A member's tags, sorted by key. There are at most 64, with a combined size of at most 1 KiB.
 ///
@@ -32,8 +23,6 @@ const FIELDS_KEY: &str = "";
 pub struct Tags {
     /// Sorted by key. For the usual few tags, a map would take several times the room.
     map: Option<Arc<Box<[Tag]>>>,
-    /// Only in a record.
-    pub(super) fields: Option<Arc<RecordFields>>,
 }
 
 type Tag = (Box<str>, Box<str>);
@@ -80,22 +69,15 @@ impl Tags {
         Ok(tags)
     }
 
-    fn unchecked<K: AsRef<str>, V: AsRef<str>>(pairs: impl IntoIterator<Item = (K, V)>) -> Tags {
+    pub(super) fn unchecked<K: AsRef<str>, V: AsRef<str>>(
+        pairs: impl IntoIterator<Item = (K, V)>,
+    ) -> Tags {
         let map: BTreeMap<Box<str>, Box<str>> = pairs
             .into_iter()
             .map(|(k, v)| (k.as_ref().into(), v.as_ref().into()))
             .collect();
         Tags {
             map: (!map.is_empty()).then(|| Arc::new(map.into_iter().collect())),
-            fields: None,
-        }
-    }
-
-    /// The tags as users see them.
-    pub(crate) fn visible(&self) -> Tags {
-        Tags {
-            map: self.map.clone(),
-            fields: None,
         }
     }
 
@@ -147,16 +129,13 @@ impl Tags {
 
 impl std::fmt::Debug for Tags {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let fields = self.fields.iter().map(|of| (FIELDS_KEY, of));
-        formatter
-            .debug_map()
-            .entries(self.iter())
-            .entries(fields)
-            .finish()
+        formatter.debug_map().entries(self.iter()).finish()
     }
 }
 
-fn check_room<'a>(tags: impl Iterator<Item = (&'a str, &'a str)>) -> Result<(), TagError> {
+pub(super) fn check_room<'a>(
+    tags: impl Iterator<Item = (&'a str, &'a str)>,
+) -> Result<(), TagError> {
     let (count, bytes) = tags.fold((0, 0), |(count, bytes), (key, value)| {
         (count + 1, bytes + key.len() + value.len())
     });
@@ -169,7 +148,7 @@ fn check_room<'a>(tags: impl Iterator<Item = (&'a str, &'a str)>) -> Result<(), 
     Ok(())
 }
 
-fn check_tag(key: &str, value: &str) -> Result<(), TagError> {
+pub(super) fn check_tag(key: &str, value: &str) -> Result<(), TagError> {
     let key_fits = !key.is_empty() && key.len() <= limits::TAG_KEY_BYTES;
     if !key_fits || key.chars().any(|c| c.is_control() || c == '=') {
         return Err(TagError::Key);
@@ -178,83 +157,4 @@ fn check_tag(key: &str, value: &str) -> Result<(), TagError> {
         return Err(TagError::Value(key.to_string()));
     }
     Ok(())
-}
-
-/// Validated tags that borrow from a received message. They are copied only if they are new.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct TagsRef<'a> {
-    pub(super) pairs: SmallVec<[(&'a str, &'a str); 2]>,
-    pub(super) fields: Fields,
-}
-
-impl TagsRef<'_> {
-    /// Whether they equal `tags`.
-    pub(crate) fn equals(&self, tags: &Tags) -> bool {
-        self.pairs.iter().copied().eq(tags.iter())
-            && self.fields == *tags.fields().unwrap_or(&Fields::default())
-    }
-
-    pub(crate) fn to_tags(&self) -> Tags {
-        Tags::unchecked(self.pairs.iter().copied()).with_fields(self.fields.clone())
-    }
-}
-
-impl Serialize for Tags {
-    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        // The wire format needs the length up front.
-        let mut map = serializer.serialize_map(Some(self.len() + self.fields.iter().len()))?;
-        if let Some(fields) = self.fields() {
-            map.serialize_entry(FIELDS_KEY, fields)?;
-        }
-        for (key, value) in self.iter() {
-            map.serialize_entry(key, value)?;
-        }
-        map.end()
-    }
-}
-
-impl<'de> Deserialize<'de> for Tags {
-    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Tags, D::Error> {
-        TagsRef::deserialize(deserializer).map(|tags| tags.to_tags())
-    }
-}
-
-impl<'de: 'a, 'a> Deserialize<'de> for TagsRef<'a> {
-    /// Rejects tags that exceed a limit, without copying any of them.
-    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<TagsRef<'a>, D::Error> {
-        struct Visitor<'a>(PhantomData<&'a ()>);
-        impl<'de: 'a, 'a> serde::de::Visitor<'de> for Visitor<'a> {
-            type Value = TagsRef<'a>;
-
-            fn expecting(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-                formatter.write_str("tags within their limits")
-            }
-
-            fn visit_map<A: serde::de::MapAccess<'de>>(
-                self,
-                mut map: A,
-            ) -> Result<TagsRef<'a>, A::Error> {
-                let (mut pairs, mut fields) = (SmallVec::new(), Fields::default());
-                while let Some(key) = map.next_key::<&str>()? {
-                    if key == FIELDS_KEY && fields.is_empty() {
-                        fields = map.next_value()?;
-                        continue;
-                    }
-                    if pairs.len() == limits::TAGS {
-                        return Err(serde::de::Error::custom(TagError::TooMany));
-                    }
-                    let value = map.next_value()?;
-                    check_tag(key, value).map_err(serde::de::Error::custom)?;
-                    pairs.push((key, value));
-                }
-                check_room(pairs.iter().copied()).map_err(serde::de::Error::custom)?;
-                let mut tags = TagsRef { pairs, fields };
-                if tags.fields.is_empty() {
-                    tags.move_reserved_tags_to_fields();
-                }
-                Ok(tags)
-            }
-        }
-        deserializer.deserialize_map(Visitor(PhantomData))
-    }
 }

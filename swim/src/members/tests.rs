@@ -35,6 +35,7 @@ fn statement(of: &str, instance: u64, incarnation: u32, status: Status) -> State
         instance: Instance(instance),
         incarnation: Incarnation(incarnation),
         tags: Tags::default(),
+        fields: Default::default(),
         voter: VoterId::NEVER,
         returns: 0,
         apps: Apps::default(),

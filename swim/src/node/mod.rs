@@ -62,7 +62,9 @@ pub use crate::base::stream::{StreamEnd, StreamId};
 use crate::base::{Config, ConfigError, ProtocolSettings};
 use crate::base::{Seed, queue};
 use crate::features::Features;
-use crate::members::{Apps, Incarnation, Instance, Intent, Name, Profile, Record, Tags};
+use crate::members::{
+    Apps, Incarnation, Instance, Intent, Name, Profile, Record, RecordFields, Tags,
+};
 pub use crate::protocol::detection::ContactInfo;
 use crate::protocol::detection::Detection;
 use crate::protocol::entrance::Entrance;
@@ -219,8 +221,8 @@ impl Node {
             addr: identity.addr,
             instance: identity.instance,
             incarnation: Incarnation::default(),
-            tags: identity
-                .tags
+            tags: identity.tags,
+            fields: RecordFields::default()
                 .with_ephemeral(config.ephemeral)
                 .with_profile(Profile::of(&config, intent).as_ref()),
             voter: memory.id(),

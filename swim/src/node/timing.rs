@@ -62,7 +62,7 @@ impl Node {
                     .find(|name| ShortName::of(name) == kept),
                 None => roster.entries().iter().map(|of| &of.name).find(|name| {
                     let held = self.membership.table().get(name.as_str());
-                    let profile = held.and_then(|member| member.statement.record.tags.profile());
+                    let profile = held.and_then(|member| member.statement.record.fields.profile());
                     profile.is_some_and(|of| of.timing.values[at] == effective)
                 }),
             });

@@ -506,6 +506,6 @@ fn longest_encoding(record: &Record) -> usize {
         .iter()
         .map(|(key, value)| key.len() + value.len() + 4)
         .sum();
-    let fields = record.tags.fields().map_or(0, |of| of.bytes() + 4);
+    let fields = record.fields.encoded().map_or(0, |of| of.bytes() + 4);
     record.name.as_str().len() + tags + fields + record.apps.longest() + 48
 }

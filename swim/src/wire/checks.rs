@@ -250,8 +250,8 @@ fn assert_record_within_limits(record: &Record) {
     assert!(super::is_reachable(record.addr), "{record:?}");
     assert!(
         record
-            .tags
-            .fields()
+            .fields
+            .encoded()
             .is_none_or(|of| of.bytes() <= limits::FIELDS_BYTES)
     );
     let tags: Vec<_> = record.tags.iter().collect();

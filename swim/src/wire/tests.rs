@@ -78,6 +78,7 @@ fn longest_record() -> Record {
         instance: Instance(u64::MAX),
         incarnation: Incarnation(u32::MAX),
         tags: fullest_tags(),
+        fields: Default::default(),
         voter: VoterId(u64::MAX),
         returns: u32::MAX,
         apps: fullest_apps(),

@@ -196,7 +196,7 @@ impl ActiveTerm<'_> {
             Some(member) => &*member.statement.record,
             None => return false,
         };
-        let abandoned = record.tags.profile().and_then(|of| of.abandoned_epoch);
+        let abandoned = record.fields.profile().and_then(|of| of.abandoned_epoch);
         let is_ahead = |epoch: &Epoch| (self.learner.epoch().0..limits::EPOCHS).contains(&epoch.0);
         let Some(abandoned) = abandoned.filter(is_ahead) else {
             return false;

@@ -149,7 +149,7 @@ impl ActiveTerm<'_> {
         let instance = self.learner.admitted_instance(name)?;
         let successor = &cx.members.get(name.as_str())?.statement.record;
         let name = name.clone();
-        (successor.tags.departure() == Some(instance)).then_some(Change::Left { name, instance })
+        (successor.fields.departure() == Some(instance)).then_some(Change::Left { name, instance })
     }
 
     /// Adds the next batch of rulings. A batch is split only if it does not fit into one cut.
@@ -251,7 +251,7 @@ impl ActiveTerm<'_> {
         let held = cx.members.get(name.as_str());
         let held = held.map(|member| &member.statement);
         held.is_some_and(|held| {
-            let has_departed = held.record.tags.departure() == Some(instance);
+            let has_departed = held.record.fields.departure() == Some(instance);
             held.status == Status::Left && (held.record.instance == instance || has_departed)
         })
     }

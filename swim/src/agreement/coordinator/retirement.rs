@@ -38,8 +38,8 @@ impl ActiveTerm<'_> {
 /// Whether this instance, or a later one, has published that its member will not be back.
 fn never_returns(name: &Name, instance: Instance, cx: &NodeState<'_>) -> bool {
     cx.record(name.as_str()).is_some_and(|record| {
-        let intent = record.tags.profile().map(|profile| profile.intent);
+        let intent = record.fields.profile().map(|profile| profile.intent);
         record.instance >= instance
-            && (record.tags.is_ephemeral() || intent == Some(Intent::Retires))
+            && (record.fields.is_ephemeral() || intent == Some(Intent::Retires))
     })
 }

@@ -152,7 +152,7 @@ impl ActiveTerm<'_> {
             return Some(cx.config.own_timing());
         }
         let record = &cx.members.get(name.as_str())?.statement.record;
-        Some(record.tags.profile()?.timing)
+        Some(record.fields.profile()?.timing)
     }
 }
 

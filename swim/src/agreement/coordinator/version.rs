@@ -79,7 +79,7 @@ impl ActiveTerm<'_> {
                 .iter()
                 .map(|of| &of.statement)
                 .filter(|of| of.status == Status::Left);
-            left.map(|of| of.record.tags.profile())
+            left.map(|of| of.record.fields.profile())
                 .any(|of| of.is_none_or(|of| of.protocol < number))
         };
         let exited = review.last_leave.unwrap_or(self.term.since) + cx.config.leave_timeout;

@@ -9,7 +9,7 @@ use super::{ActiveTerm, Term};
 use crate::agreed_state::{Roster, ShortName, Verdict, Voter, VoterId};
 use crate::agreement::NodeState;
 use crate::base::{Time, limits};
-use crate::members::{Intent, Record, Statement, Status, Tags};
+use crate::members::{Intent, Record, RecordFields, Statement, Status};
 
 /// How long a member must have been in the view before it can become a voter.
 const STEADY: Duration = Duration::from_millis(500);
@@ -120,8 +120,11 @@ impl ActiveTerm<'_> {
         let has_left = held.is_some_and(|held| held.status == Status::Left);
         let id = held.map_or(owner.id, |held| held.record.voter);
         let is_named = |held: &Statement| roster.is_some_and(|it| was_named(&held.record, it));
-        let tags = held.map(|held| &held.record.tags);
-        match tags.and_then(Tags::profile).map(|profile| profile.intent) {
+        let fields = held.map(|held| &held.record.fields);
+        match fields
+            .and_then(RecordFields::profile)
+            .map(|profile| profile.intent)
+        {
             Some(Intent::Retires) if has_left => return Presence::Retired,
             Some(Intent::Retires) => return Presence::Stopped,
             Some(Intent::NeverVotes) if !held.is_some_and(is_named) => return Presence::Retired,
@@ -129,7 +132,7 @@ impl ActiveTerm<'_> {
         }
         let removal = roster.and_then(|roster| roster.removal(name));
         // An ephemeral voter may only be cut off, and a failure must not lower the number of slots.
-        let has_only_failed = !has_left && tags.is_some_and(Tags::is_ephemeral);
+        let has_only_failed = !has_left && fields.is_some_and(RecordFields::is_ephemeral);
         let is_retired = removal.is_some_and(|removal| removal.is_retired) && !has_only_failed;
         let is_wiped = id != owner.id && id != VoterId::NEVER;
         if slot == Slot::Reserved && (is_retired || is_wiped) {
@@ -162,7 +165,7 @@ pub(super) fn voters_setting(candidates: &[Candidate], cx: &NodeState<'_>) -> Vo
     let records = candidates.iter().filter(has_say);
     let records = records.filter_map(|candidate| cx.record(candidate.voter.name.as_str()));
     let mut settings = records
-        .filter_map(|record| record.tags.profile())
+        .filter_map(|record| record.fields.profile())
         .map(|profile| usize::from(profile.voters).min(limits::VOTERS))
         .chain([cx.config.voters]);
     VotersSetting {

@@ -80,7 +80,7 @@ impl Learner {
         self.roster()
             .is_some_and(|roster| match roster.removal(name) {
                 Some(removal) => removal.is_retired,
-                None => roster.entry(name).is_none() && record.tags.is_ephemeral(),
+                None => roster.entry(name).is_none() && record.fields.is_ephemeral(),
             })
     }
 

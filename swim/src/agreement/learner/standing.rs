@@ -90,7 +90,7 @@ impl Learner {
         } else {
             Attendance::Returning
         };
-        let network = NetworkHealth::of(held.record.tags.loss());
+        let network = NetworkHealth::of(held.record.fields.loss());
         Standing {
             attendance,
             network,

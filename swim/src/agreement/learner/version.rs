@@ -22,7 +22,7 @@ impl Learner {
     }
 
     pub(crate) fn is_unsupported(&self, record: &Record) -> bool {
-        record.tags.is_older_than(self.required_version())
+        record.fields.is_older_than(self.required_version())
     }
 
     pub(crate) fn set_later_version(&mut self, version: u8) {
@@ -48,7 +48,7 @@ impl Learner {
             if !is_current {
                 return None;
             }
-            record.tags.profile().copied()
+            record.fields.profile().copied()
         };
         let is_known = |name: &&Name| cx.members.get(name.as_str()).is_some();
         // Without a spare member, a voter keeps its slot even when it is retired.

@@ -165,7 +165,7 @@ impl Replica {
     pub(crate) fn recovery_wait(&self, cx: &NodeState<'_>) -> Duration {
         let entries = self.roster().into_iter().flat_map(Roster::entries);
         let members = entries.filter_map(|entry| cx.members.get(entry.name.as_str()));
-        let profiles = members.filter_map(|held| held.statement.record.tags.profile());
+        let profiles = members.filter_map(|held| held.statement.record.fields.profile());
         let highest = profiles
             .clone()
             .fold(cx.config.timing(), |all, of| all.highest(of.timing));

@@ -12,7 +12,9 @@ use crate::agreement::{
     SeedHosts,
 };
 use crate::base::{Lifecycle, ProbeFailure, ProtocolSettings, Rng, StreamId, Time};
-use crate::members::{Apps, Incarnation, Instance, Name, Record, Statement, Status, Table, Tags};
+use crate::members::{
+    Apps, Incarnation, Instance, Name, Record, RecordFields, Statement, Status, Table, Tags,
+};
 use crate::wire::encryption::Crypto;
 use crate::wire::rates::RateLimiter;
 use crate::wire::stats::Stats;
@@ -30,7 +32,8 @@ fn record(of: usize) -> Record {
         addr: addr(of),
         instance: Instance(1000 + of as u64),
         incarnation: Incarnation::default(),
-        tags: Tags::of_protocol(crate::limits::PROTOCOL),
+        tags: Tags::default(),
+        fields: RecordFields::of_protocol(crate::limits::PROTOCOL),
         voter: key_of(NAMES[of]).id(),
         returns: 0,
         apps: Apps::default(),

@@ -148,7 +148,7 @@ impl LocalVoter {
             member.is_some_and(|of| of.statement.status == Status::Alive && of.since > since)
         };
         self.eligible_members(cx)
-            .all(|record| record.tags.is_stopping() || is_new(&record.name))
+            .all(|record| record.fields.is_stopping() || is_new(&record.name))
     }
 
     /// Whether leases that this node has granted may be in use.

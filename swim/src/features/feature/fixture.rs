@@ -24,6 +24,7 @@ impl Fixture {
             instance,
             incarnation: Default::default(),
             tags: Default::default(),
+            fields: Default::default(),
             voter: memory.id(),
             returns: 0,
             apps: Default::default(),

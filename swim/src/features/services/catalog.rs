@@ -156,7 +156,7 @@ impl Entry {
             ));
         }
         self.published
-            .take_if(|published| published.record.tags.summary().is_none());
+            .take_if(|published| published.record.fields.summary().is_none());
         self.drop_superseded();
     }
 }

@@ -114,7 +114,7 @@ impl RetainedEndpoint {
         let endpoint = Endpoint {
             member: self.member,
             member_address: self.member_address,
-            member_tags: self.member_tags.visible(),
+            member_tags: self.member_tags,
             app: self.app,
             service: self.service,
             state,

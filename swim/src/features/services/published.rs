@@ -49,7 +49,7 @@ impl Published {
             standing: cx.standing_for_local_use(name),
             is_silent: held.status == Status::Unreachable,
         };
-        let Some(summary) = held.record.tags.summary() else {
+        let Some(summary) = held.record.fields.summary() else {
             (self.manifest, self.states) = (None, Vec::new());
             return;
         };
@@ -74,13 +74,13 @@ impl Published {
 
     /// The hash of the manifest that the record refers to, if this node lacks it.
     pub(super) fn missing(&self) -> Option<u64> {
-        let hash = self.record.tags.summary()?.hash();
+        let hash = self.record.fields.summary()?.hash();
         (self.manifest.as_ref().map(|manifest| manifest.hash) != Some(hash)).then_some(hash)
     }
 
     /// The apps that are not in the record, unless they are not known at the moment.
     pub(super) fn unrecorded_apps(&self) -> Option<Apps> {
-        let Some(summary) = self.record.tags.summary() else {
+        let Some(summary) = self.record.fields.summary() else {
             return Some(Apps::default());
         };
         let manifest = self
@@ -96,7 +96,7 @@ impl Published {
             .manifest
             .iter()
             .flat_map(|manifest| &manifest.contents.slots);
-        let new_runs = self.record.tags.new_runs();
+        let new_runs = self.record.fields.new_runs();
         slots
             .zip(&self.states)
             .zip(0..)
@@ -114,7 +114,7 @@ impl Published {
                 Some(Endpoint {
                     member: self.record.name.clone(),
                     member_address: self.record.addr.ip(),
-                    member_tags: self.record.tags.visible(),
+                    member_tags: self.record.tags.clone(),
                     app: Arc::clone(&slot.app),
                     service: Arc::clone(service),
                     state,

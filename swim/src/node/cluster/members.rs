@@ -93,7 +93,7 @@ impl Node {
     /// ```
     pub fn is_ephemeral(&self, name: &str) -> bool {
         let member = self.membership.table().get(name);
-        member.is_some_and(|member| member.statement.record.tags.is_ephemeral())
+        member.is_some_and(|member| member.statement.record.fields.is_ephemeral())
     }
 
     /// What a member has published about its loss, while it is degraded for that. It may also be
@@ -107,7 +107,7 @@ impl Node {
     /// ```
     pub fn loss(&self, name: &str) -> Option<Loss> {
         let member = self.membership.table().get(name)?;
-        member.statement.record.tags.loss().cloned()
+        member.statement.record.fields.loss().cloned()
     }
 
     /// Whether a member was removed, runs as a new instance, and is not yet back in the view.

@@ -99,7 +99,7 @@ impl Node {
 
     fn profile(&self, name: &Name) -> Option<&Profile> {
         let member = self.membership.table().get(name.as_str())?;
-        member.statement.record.tags.profile()
+        member.statement.record.fields.profile()
     }
 
     /// The newest protocol version that this node supports. See the example of [`VoterProtocol`].

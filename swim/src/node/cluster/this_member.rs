@@ -37,7 +37,7 @@ impl Node {
             .map(|held| {
                 (
                     &held.record.name,
-                    held.record.tags.profile().map(Profile::outage_tolerance),
+                    held.record.fields.profile().map(Profile::outage_tolerance),
                 )
             })
             .filter(|(_, of)| {
@@ -63,7 +63,7 @@ impl Node {
             name: me.name.clone(),
             addr: me.addr,
             instance: me.instance,
-            tags: me.tags.visible(),
+            tags: me.tags.clone(),
         }
     }
 

@@ -7,7 +7,7 @@ use super::peers::peer;
 use crate::agreed_state::{Cut, Lineage, SignedHash, StateUpdate, Version, View, key_of};
 use crate::agreement::{ROSTER, encode_roster};
 use crate::base::{Field, limits};
-use crate::members::{Record, Tags};
+use crate::members::{Record, RecordFields, Tags};
 use crate::wire::{CoordinatorMessage, Frame, Message, Update};
 use crate::{Action, Config, PersistentState};
 
@@ -108,13 +108,14 @@ fn a_roster_is_stored_and_relayed_unchanged() {
 #[test]
 fn a_record_is_relayed_unchanged_and_shows_no_field_to_users() {
     let ((mut node, _), later) = (informed(), peer("later", 12));
-    let fields = Tags::of_protocol(limits::PROTOCOL + 1)
-        .fields()
+    let fields = RecordFields::of_protocol(limits::PROTOCOL + 1)
+        .encoded()
         .unwrap()
         .with(LATER, Some(&4711));
     let visible = Tags::new([("zone", "a")]).unwrap();
     let record = Record {
-        tags: visible.with_fields(fields),
+        tags: visible.clone(),
+        fields: RecordFields::decode(fields),
         ..later.record()
     };
     node.receive(&later, Message::Gossip, &[Update::Record(record.clone())]);

@@ -8,7 +8,7 @@ use super::harness::{TestNode, address, cluster};
 use super::name;
 use crate::agreed_state::{View, VoterId};
 use crate::base::Time;
-use crate::members::{Apps, Incarnation, Instance, Record, Tags};
+use crate::members::{Apps, Incarnation, Instance, Record, RecordFields, Tags};
 use crate::node::{Action, Node, StreamEnd, StreamId};
 use crate::wire::{self, Frame, Header, LineageHash, Message, Update, ViewHeader};
 
@@ -53,7 +53,8 @@ impl Peer {
             addr: self.addr,
             instance: Instance(self.instance),
             incarnation: Incarnation(self.incarnation),
-            tags: Tags::of_protocol(crate::limits::PROTOCOL),
+            tags: Tags::default(),
+            fields: RecordFields::of_protocol(crate::limits::PROTOCOL),
             voter: VoterId::NEVER,
             returns: 0,
             apps: Apps::default(),

@@ -305,6 +305,7 @@ fn a_large_table_is_sent_in_frames_within_the_limit() {
         instance: Instance(crate::base::limits::INSTANCES - n),
         incarnation: crate::Incarnation(u32::MAX),
         tags: fullest_tags(),
+        fields: Default::default(),
         voter: VoterId(u64::MAX),
         returns: u32::MAX,
         apps: fullest_apps(),

@@ -3,7 +3,7 @@
 use super::harness::{TestNode, identity};
 use super::peers::peer;
 use super::{name, secs};
-use crate::members::{Instance, Record, Tags};
+use crate::members::{Instance, Record, RecordFields};
 use crate::wire::{CallPart, Frame, Message, PartKind, Refusal, Route, Update};
 use crate::{Config, PersistentState, RecoverError, SeedError, UnsupportedPeer, VoterKey};
 
@@ -69,7 +69,7 @@ fn an_unsupported_seed_is_reported_and_its_gossip_is_dropped() {
 fn an_unsupported_member_may_probe_over_a_stream_but_not_call() {
     let (mut node, old) = (TestNode::new(), peer("old", 11));
     let record = Record {
-        tags: Tags::of_protocol(6),
+        fields: RecordFields::of_protocol(6),
         ..old.record()
     };
     node.receive(&peer("a", 12), Message::Gossip, &[Update::Record(record)]);
@@ -107,7 +107,7 @@ fn the_coordinator_admits_only_members_of_a_supported_release() {
         node.wait(secs(1));
         let other = peer("other", 11);
         let record = Record {
-            tags: Tags::of_protocol(protocol),
+            fields: RecordFields::of_protocol(protocol),
             ..other.record()
         };
         node.receive(&other, Message::Gossip, &[Update::Record(record)]);

@@ -68,7 +68,7 @@ impl Entrance {
         };
         // A sender with a later view knows of a downgrade.
         let theirs = header.view_header;
-        if let Some(profile) = record.tags.profile()
+        if let Some(profile) = record.fields.profile()
             && theirs.lineage == cx.agreed.lineage_hash()
             && theirs.view <= cx.agreed.view()
         {

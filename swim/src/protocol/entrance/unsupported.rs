@@ -55,11 +55,7 @@ impl RefusedPeer {
                 .map(|of| &*of.record),
             None => present_at(self.addr, cx),
         };
-        match record.map(|of| &of.tags) {
-            Some(tags) if tags.is_older_than(required) => true,
-            Some(_) => false,
-            None => is_recent,
-        }
+        record.map_or(is_recent, |record| record.fields.is_older_than(required))
     }
 }
 

@@ -177,16 +177,16 @@ impl Membership {
     /// Adopts a changed copy of the local apps.
     fn publish_apps(&mut self, mut draft: LocalApps, cx: &mut Context<'_>) {
         let (manifest, summary) = draft.render().unzip();
-        let tags = self.me.tags.with_summary(summary.as_ref());
+        let fields = self.me.fields.with_summary(summary.as_ref());
         self.local_apps = draft;
-        let tags = self.with_profile(&tags, cx);
+        let fields = self.with_profile(&fields, cx);
         // The record of a leaving member is final.
-        if self.stays(cx) && (&self.me.apps, &self.me.tags) != (&self.local_apps.apps, &tags) {
+        if self.stays(cx) && (&self.me.apps, &self.me.fields) != (&self.local_apps.apps, &fields) {
             match manifest {
                 Some(manifest) => cx.emit(Change::Manifest(Arc::new(manifest))),
                 None => notify_catalog(&self.me, None, cx),
             }
-            (self.me.apps, self.me.tags) = (self.local_apps.apps.clone(), tags);
+            (self.me.apps, self.me.fields) = (self.local_apps.apps.clone(), fields);
             self.publish_urgently(cx);
         }
     }

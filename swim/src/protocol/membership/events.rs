@@ -24,9 +24,9 @@ impl Membership {
         }
         let held = before.filter(|before| before.record.instance == info.instance);
         let held_status = held.as_ref().map(|held| held.status);
-        let is_updated = held.as_ref().is_some_and(|held| {
-            held.record.tags.visible() != info.tags || held.record.addr != info.addr
-        });
+        let is_updated = held
+            .as_ref()
+            .is_some_and(|held| held.record.tags != info.tags || held.record.addr != info.addr);
         let verdict = match info.verdict {
             Some(Verdict::Dead) => Some(EventKind::Dead {
                 cause: DeadCause::Unknown,
@@ -127,7 +127,7 @@ fn report_superseded(old: &Statement, apps: Apps, instance: Instance, cx: &mut C
         incarnation: record.incarnation,
         state: State::Unreachable,
         since: cx.now,
-        tags: record.tags.visible(),
+        tags: record.tags.clone(),
         apps,
         is_self: false,
         rtt: None,

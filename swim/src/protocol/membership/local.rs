@@ -8,7 +8,8 @@ use super::{Context, Membership, Timer, apps, notify_catalog, notify_coordinator
 use crate::agreement::Input as ToReplica;
 use crate::base::Lifecycle;
 use crate::members::{
-    Apps, Incarnation, Instance, Intent, Loss, Name, Profile, Rank, Record, Statement, Status, Tags,
+    Apps, Incarnation, Instance, Intent, Loss, Name, Profile, Rank, Record, RecordFields,
+    Statement, Status, Tags,
 };
 use crate::runtime::{
     AppDownCause, Change, EventKind, Priority, RemovedCause, ToDetection, ToParticipation,
@@ -32,17 +33,20 @@ const OWN_STEP_US: usize = 1_000;
 impl Membership {
     /// The record of a leaving member is final.
     pub(crate) fn set_tags(&mut self, tags: Tags, cx: &mut Context<'_>) {
-        let tags = tags.visible().with_summary(self.me.tags.summary());
-        let tags = self.with_profile(&tags.with_loss(self.me.tags.loss()), cx);
-        if self.stays(cx) && self.me.tags != tags {
+        let fields = RecordFields::default()
+            .with_summary(self.me.fields.summary())
+            .with_loss(self.me.fields.loss());
+        let fields = self.with_profile(&fields, cx);
+        if self.stays(cx) && (self.me.tags != tags || self.me.fields != fields) {
             self.me.tags = tags;
+            self.me.fields = fields;
             self.publish(self.me.incarnation.next(), cx);
             self.report_own(EventKind::Updated, cx);
         }
     }
 
     /// Adds the fields that follow from the settings and the apps, and any departure.
-    pub(super) fn with_profile(&self, tags: &Tags, cx: &Context<'_>) -> Tags {
+    pub(super) fn with_profile(&self, fields: &RecordFields, cx: &Context<'_>) -> RecordFields {
         let intent = match cx.agreed.voter().key() {
             _ if self.local_apps.is_leaving => Intent::Retires,
             Some(_) => Intent::Votes,
@@ -53,10 +57,10 @@ impl Membership {
             profile.abandoned_epoch = cx.agreed.coordinator().abandoned_epoch();
             profile.is_prepared = cx.agreed.is_prepared();
         }
-        let tags = tags.with_departure(self.departure.as_ref());
-        let tags = tags.with_ephemeral(cx.config.ephemeral);
-        let tags = tags.with_new_runs(self.local_apps.new_runs());
-        tags.with_profile(profile.as_ref())
+        let fields = fields.with_departure(self.departure.as_ref());
+        let fields = fields.with_ephemeral(cx.config.ephemeral);
+        let fields = fields.with_new_runs(self.local_apps.new_runs());
+        fields.with_profile(profile.as_ref())
     }
 
     pub(crate) fn report_departure(&mut self, instance: Instance, cx: &mut Context<'_>) {
@@ -66,26 +70,26 @@ impl Membership {
 
     /// The leave message says more, so it need not wait until this has spread.
     pub(super) fn announce_stop(&mut self, cx: &mut Context<'_>) {
-        let tags = self.me.tags.with_stopping(true);
-        if self.stays(cx) && self.me.tags != tags {
-            self.me.tags = tags;
+        let fields = self.me.fields.with_stopping(true);
+        if self.stays(cx) && self.me.fields != fields {
+            self.me.fields = fields;
             self.publish(self.me.incarnation.next(), cx);
             spread(&self.me.name, Priority::Urgent, cx);
         }
     }
 
     pub(super) fn set_loss(&mut self, loss: Option<&Loss>, cx: &mut Context<'_>) {
-        if self.stays(cx) && self.me.tags.loss() != loss {
-            self.me.tags = self.me.tags.with_loss(loss);
+        if self.stays(cx) && self.me.fields.loss() != loss {
+            self.me.fields = self.me.fields.with_loss(loss);
             self.publish_urgently(cx);
         }
     }
 
     /// Publishes the record's fields, if they have changed.
     pub(crate) fn refresh_profile(&mut self, cx: &mut Context<'_>) {
-        let tags = self.with_profile(&self.me.tags, cx);
-        if self.stays(cx) && self.me.tags != tags {
-            self.me.tags = tags;
+        let fields = self.with_profile(&self.me.fields, cx);
+        if self.stays(cx) && self.me.fields != fields {
+            self.me.fields = fields;
             self.publish_urgently(cx);
             notify_coordinator(&self.me.name, cx);
         }
@@ -230,7 +234,7 @@ impl Membership {
         }
         if before.instance != self.me.instance {
             self.local_apps.continue_runs();
-            self.me.tags = self.me.tags.with_new_runs(0);
+            self.me.fields = self.me.fields.with_new_runs(0);
         }
         self.set_own_status(Status::Alive, cx);
         self.report_own_apps(&before, cx);
@@ -288,6 +292,7 @@ impl Membership {
         let later = Record {
             instance,
             tags: Tags::default(),
+            fields: RecordFields::default(),
             apps: Apps::default(),
             ..Record::clone(held)
         };

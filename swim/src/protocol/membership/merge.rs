@@ -178,7 +178,7 @@ impl Membership {
                 by: Some(name.clone()),
             });
         }
-        let summary = held.record.tags.summary();
+        let summary = held.record.fields.summary();
         match before.as_ref().filter(|_| summary.is_none()) {
             Some(before) => notify_catalog(&before.record, None, cx),
             None => notify_catalog(&held.record, None, cx),
@@ -186,8 +186,8 @@ impl Membership {
         let priority = match &before {
             None => Priority::Newcomer,
             Some(before) if before.record.apps != held.record.apps => Priority::Urgent,
-            Some(before) if before.record.tags.summary() != summary => Priority::Urgent,
-            Some(before) if before.record.tags.loss() != held.record.tags.loss() => {
+            Some(before) if before.record.fields.summary() != summary => Priority::Urgent,
+            Some(before) if before.record.fields.loss() != held.record.fields.loss() => {
                 Priority::Urgent
             }
             Some(before) if held.differs_only_in_status(before) => Priority::Belief,

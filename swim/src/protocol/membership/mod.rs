@@ -230,7 +230,7 @@ impl Membership {
             incarnation: record.incarnation,
             state: member.state(),
             since: member.since,
-            tags: record.tags.visible(),
+            tags: record.tags.clone(),
             apps: self.all_apps(record),
             is_self: record.name == self.me.name,
             rtt: member.round_trip.reported(),
@@ -302,7 +302,7 @@ fn spread(name: &Name, priority: Priority, cx: &mut Context<'_>) {
 
 /// Lets the catalog follow a change of a member's entry, if the member has services.
 fn notify_catalog(record: &Record, from: Option<&str>, cx: &mut Context<'_>) {
-    if record.tags.summary().is_some() {
+    if record.fields.summary().is_some() {
         cx.emit(Change::Summary {
             member: record.name.clone(),
             from: from.and_then(|from| Name::new(from).ok()),

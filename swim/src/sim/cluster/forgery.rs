@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use super::Cluster;
 use crate::agreed_state::{View, VoterId};
 use crate::base::limits;
-use crate::members::{Apps, Incarnation, Instance, Name, Record};
+use crate::members::{Apps, Incarnation, Instance, Name, Record, RecordFields};
 use crate::runtime::MemberInfo;
 use crate::sim::process::{Input, Pid};
 use crate::wire::forgery::{self, Person};
@@ -56,6 +56,7 @@ impl Cluster {
             instance: Instance(liar.instance.0 + u64::from(number)),
             incarnation: Incarnation(0),
             tags: liar.tags.clone(),
+            fields: RecordFields::default(),
             voter: VoterId(1 + u64::from(number)),
             returns: 0,
             apps: Apps::default(),

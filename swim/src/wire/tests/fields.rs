@@ -8,7 +8,7 @@ use crate::agreed_state::{
 };
 use crate::base::config::Timing;
 use crate::base::{Field, Fields};
-use crate::members::{Profile, Summary};
+use crate::members::{Profile, RecordFields, Summary};
 use crate::wire::{Greeting, LineageHash, Versions};
 
 fn extended(fields: &Fields) -> Fields {
@@ -27,11 +27,11 @@ pub(super) fn greeting(protocol: u8) -> Frame {
     }
 }
 
-fn record(tags: &Tags) -> Record {
+fn record() -> Record {
     let profile = Profile::parse("8,2000,6100,9,1000,2400,1,7,1,3");
     let summary = Summary::try_from("0123456789abcdefpw").ok();
     Record {
-        tags: tags
+        fields: RecordFields::default()
             .with_profile(profile.as_ref())
             .with_summary(summary.as_ref()),
         ..golden::record_ipv4()
@@ -39,10 +39,8 @@ fn record(tags: &Tags) -> Record {
 }
 
 pub(super) fn samples() -> Vec<(String, Frame)> {
-    let (lineage, mut record) = (samples::lineage(), record(&Tags::default()));
-    record.tags = record
-        .tags
-        .with_fields(extended(record.tags.fields().unwrap()));
+    let (lineage, mut record) = (samples::lineage(), record());
+    record.fields = RecordFields::decode(extended(record.fields.encoded().unwrap()));
     let mut roster = Roster::genesis(
         lineage,
         Voter {
@@ -109,7 +107,7 @@ pub(super) fn samples() -> Vec<(String, Frame)> {
             Frame::Pull {
                 cluster: name("muster"),
                 record: Record {
-                    tags: Tags::default().with_departure(Some(&instance)),
+                    fields: RecordFields::default().with_departure(Some(&instance)),
                     ..golden::record_ipv4()
                 },
                 buckets: vec![0],
@@ -120,7 +118,7 @@ pub(super) fn samples() -> Vec<(String, Frame)> {
             Frame::Pull {
                 cluster: name("muster"),
                 record: Record {
-                    tags: Tags::default().with_ephemeral(true),
+                    fields: RecordFields::default().with_ephemeral(true),
                     ..golden::record_ipv4()
                 },
                 buckets: vec![0],
@@ -131,7 +129,7 @@ pub(super) fn samples() -> Vec<(String, Frame)> {
             Frame::Pull {
                 cluster: name("muster"),
                 record: Record {
-                    tags: Tags::default().with_new_runs(0b101),
+                    fields: RecordFields::default().with_new_runs(0b101),
                     ..golden::record_ipv4()
                 },
                 buckets: vec![0],
@@ -142,7 +140,7 @@ pub(super) fn samples() -> Vec<(String, Frame)> {
             Frame::Pull {
                 cluster: name("muster"),
                 record: Record {
-                    tags: Tags::default().with_stopping(true),
+                    fields: RecordFields::default().with_stopping(true),
                     ..golden::record_ipv4()
                 },
                 buckets: vec![0],
@@ -153,7 +151,7 @@ pub(super) fn samples() -> Vec<(String, Frame)> {
             Frame::Pull {
                 cluster: name("muster"),
                 record: Record {
-                    tags: Tags::default().with_loss(Some(&crate::Loss {
+                    fields: RecordFields::default().with_loss(Some(&crate::Loss {
                         percent: 72,
                         is_severe: true,
                         peers: vec![name("n3")],
@@ -208,8 +206,17 @@ fn the_reserved_tags_of_earlier_releases_are_read_as_fields() {
         ("muster.protocol", "8,2000,6100,9,1000,2400,1,7,1,3"),
         ("muster.services", "0123456789abcdefpw"),
     ]);
-    assert_eq!(
-        postcard::from_bytes(&postcard::to_allocvec(&text).unwrap()),
-        Ok(record(&Tags::default()).tags)
+    let record = record();
+    let stored = (
+        (
+            &record.name,
+            record.addr,
+            record.instance,
+            record.incarnation,
+        ),
+        text,
+        (record.voter, record.returns, &record.apps),
     );
+    let bytes = postcard::to_allocvec(&stored).unwrap();
+    assert_eq!(postcard::from_bytes(&bytes), Ok(record));
 }

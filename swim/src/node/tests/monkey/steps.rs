@@ -169,7 +169,8 @@ prop_compose! {
         let tags = [Tags::default(), few, fullest_tags()][tagged].clone();
         let (voter, returns) = (VoterId(instance.0), u32::from(host % 2));
         let (name, addr, apps) = (name(of), address(host), some_apps(tagged));
-        Record { name, addr, instance, incarnation, tags, voter, returns, apps }
+        let fields = Default::default();
+        Record { name, addr, instance, incarnation, tags, fields, voter, returns, apps }
     }
 }
 
