@@ -479,7 +479,6 @@ impl From<ServiceFailure> for ApiError {
             ServiceFailure::Command(error) => return error.into(),
             ServiceFailure::Service(ServiceError::App(error)) => return from_app_error(&error),
             ServiceFailure::Service(ServiceError::MemberTooLarge(_)) => Kind::AppsFull,
-            ServiceFailure::Service(ServiceError::NoRoom) => Kind::TagsFull,
             ServiceFailure::Service(ServiceError::NotAService(_))
             | ServiceFailure::NotReported(_) => Kind::NotAService,
             ServiceFailure::Service(_) | ServiceFailure::ForeignAddress(_) => Kind::InvalidRequest,
@@ -570,7 +569,6 @@ impl From<LockLedgerError> for ApiError {
         let kind = match &error {
             LockLedgerError::NotHolder => Kind::Closed,
             LockLedgerError::Lost => Kind::Lost,
-            LockLedgerError::TooOld => Kind::EarlierRelease,
             LockLedgerError::Full(_) => Kind::LedgersFull,
             LockLedgerError::Ledger(error) => kind_of_ledger(error),
             // As for `Interrupted`, the outcome is unknown.

@@ -49,7 +49,7 @@ enum Headline {
 
 /// Each type, whether it is critical, and its headline, in the order of the list.
 #[rustfmt::skip]
-const TYPES: [(&str, bool, Headline); 29] = {
+const TYPES: [(&str, bool, Headline); 28] = {
     use Headline::{Count, Instead, Otherwise};
     [
         ("address-unreachable", true, Instead("Other members cannot reach this agent")),
@@ -69,7 +69,6 @@ const TYPES: [(&str, bool, Headline); 29] = {
         ("shards-failing", true, Count("shard", "failing", true)),
         ("conflict", true, Otherwise("Cluster needs attention")),
         ("storage-failed", true, Otherwise("Cluster needs attention")),
-        ("services-unpublished", true, Otherwise("Services are not published")),
         ("standbys-ineligible", false, Otherwise("A lock cannot fail over")),
         ("service-mixed", false, Otherwise("A leader's service has other endpoints")),
         ("timing-retained", false, Otherwise("An absent member slows failovers")),

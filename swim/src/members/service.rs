@@ -68,11 +68,6 @@ pub enum ServiceError {
     /// Those of all of the member's services would exceed [`limits::SERVICES_BYTES`].
     #[error("the tags and metadata of this member's services would total {0} bytes; the limit is {max}", max = limits::SERVICES_BYTES)]
     MemberTooLarge(usize),
-    /// Never returned, because services take no room among a member's tags.
-    #[error(
-        "the member's own tags leave no room for its services, which need one tag and up to 100 bytes: remove or shorten a tag"
-    )]
-    NoRoom,
     /// The app has no port.
     #[error("{0:?} is not a service: attach it with a port")]
     NotAService(String),

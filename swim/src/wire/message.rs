@@ -128,7 +128,7 @@ pub(crate) enum Message {
     BeatAck { seq: u32, next_ms: u32 },
     /// A part of an urgent internal call, or of its answer.
     Call(Box<CallPart>),
-    /// Asks for the share of the receiver's connections that fail. Needs cluster version 9.
+    /// Asks for the share of the receiver's connections that fail.
     LossQuery { seq: u32 },
     /// The reply to that.
     LossAnswer { seq: u32, percent: u8 },

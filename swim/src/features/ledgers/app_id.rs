@@ -44,13 +44,7 @@ impl AppIds {
     }
 
     pub(super) fn resume(&mut self, attachment: Attachment, history: &LedgerHistory) {
-        // An agent of release 0.5 passes on only the owners.
-        let first = history.owners.first();
-        let first = first.map(|&(instance, attachment)| AppId {
-            instance,
-            attachment,
-        });
-        if let Some(id) = history.app_id.or(first) {
+        if let Some(id) = history.app_id {
             self.resumed.insert(attachment, id);
         }
     }

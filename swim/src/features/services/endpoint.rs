@@ -28,8 +28,7 @@ pub struct Endpoint {
     pub note: Arc<str>,
     /// Whether this is its last state from before its agent stopped.
     pub is_retained: bool,
-    /// Whether its process was not attached to an earlier instance of its member. Always false for
-    /// a member of release 0.6.
+    /// Whether its process was not attached to an earlier instance of its member.
     pub is_new_run: bool,
     /// Whether its member is unreachable, without a verdict.
     pub is_unreachable: bool,

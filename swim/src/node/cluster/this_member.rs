@@ -23,7 +23,7 @@ impl Node {
     }
 
     /// The present members whose outage tolerance differs from this one's, sorted by name. It is
-    /// `None` for a member that publishes none, such as one of an earlier release. See the example
+    /// `None` for a member that publishes none, because it runs without verdicts. See the example
     /// of [`ProtocolSettings`].
     pub fn other_tolerances(&self) -> Vec<(Name, Option<Duration>)> {
         let statements = self
@@ -121,11 +121,6 @@ impl Node {
     pub fn set_tags(&mut self, tags: Tags, now: Time) {
         self.enter(now);
         step!(self.membership.set_tags(tags));
-    }
-
-    /// Always succeeds, because services take no room among the tags.
-    pub fn check_tags(&self, _tags: &Tags) -> Result<(), TagError> {
-        Ok(())
     }
 
     /// This node's apps. See the example of [`Node::attach`].

@@ -39,12 +39,6 @@ pub enum LockLedgerError {
          contents and write them"
     )]
     Lost,
-    /// Never returned, because every supported cluster version has these ledgers.
-    #[error(
-        "the ledger of a lock needs release 0.6 on all members: `muster status` shows what holds \
-         back the cluster version"
-    )]
-    TooOld,
     /// Too many locks have a ledger. The named ones were opened least recently.
     #[error(
         "{} locks already have a ledger: delete one with `muster lock NAME -- muster ledger done \

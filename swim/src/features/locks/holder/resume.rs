@@ -14,7 +14,7 @@ use super::state::{Hold, LocalRequest, Stage};
 use super::{Holder, Timer};
 use crate::base::Time;
 use crate::features::leases::{LeaseContext, format_secret, parse_secret};
-use crate::features::locks::message::{Pause, Value};
+use crate::features::locks::message::Value;
 use crate::features::locks::{
     LockError, LockId, LockOptions, LockUpdate, LostCause, NewLock, Token,
 };
@@ -74,11 +74,7 @@ impl FromStr for LockSecret {
     type Err = InvalidLockSecret;
 
     fn from_str(text: &str) -> Result<LockSecret, InvalidLockSecret> {
-        // At cluster version 7, releases 0.5 and 0.6 append the lock's pause.
-        let with_pause = || parse_secret::<(LockSecret, Pause)>(text).map(|(secret, _)| secret);
-        parse_secret(text)
-            .or_else(with_pause)
-            .ok_or(InvalidLockSecret)
+        parse_secret(text).ok_or(InvalidLockSecret)
     }
 }
 
@@ -175,22 +171,20 @@ mod tests {
 
     /// Clients that were generated from an earlier API description accept no other characters.
     #[test]
-    fn a_secret_is_base64url_with_and_without_a_pause() {
+    fn a_secret_is_base64url() {
         let lock = Name::new("db").expect("a valid name");
         let secret = LockSecret {
             request: RESUMABLE,
             token: Token(5),
             family: 1,
             member: lock.clone(),
-            lock: lock.clone(),
+            lock,
             value: Value(Default::default()),
             age: Duration::ZERO,
         };
-        let pause = Pause::new(&lock, Token(7), Duration::from_secs(1));
-        for text in [secret.to_string(), format_secret(&(&secret, pause))] {
-            let is_valid = |letter: char| letter.is_ascii_alphanumeric() || "-_".contains(letter);
-            assert!(text.chars().all(is_valid), "{text}");
-            assert_eq!(text.parse().as_ref(), Ok(&secret));
-        }
+        let text = secret.to_string();
+        let is_valid = |letter: char| letter.is_ascii_alphanumeric() || "-_".contains(letter);
+        assert!(text.chars().all(is_valid), "{text}");
+        assert_eq!(text.parse().as_ref(), Ok(&secret));
     }
 }
