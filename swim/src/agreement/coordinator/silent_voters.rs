@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::ActiveTerm;
 use crate::agreed_state::{Voter, VoterId};
-use crate::agreement::{LocalVoter, NodeState, VoterNumber};
+use crate::agreement::{Attendance, LocalVoter, NodeState, VoterNumber};
 use crate::base::config::nominal_lease;
 
 /// How long grants must be overdue. A voter that has really failed is detected sooner.
@@ -37,13 +37,12 @@ impl ActiveTerm<'_> {
     }
 
     fn seems_to_work(&self, voter: &Voter, cx: &NodeState<'_>) -> bool {
-        cx.members.get(voter.name.as_str()).is_some_and(|held| {
-            let (status, record) = (held.statement.status, &held.statement.record);
-            status.is_present()
-                && record.voter != VoterId::NEVER
-                && !self
-                    .learner
-                    .is_unreachable(voter.name.as_str(), record.instance)
+        cx.members.get(voter.name.as_str()).is_some_and(|member| {
+            let held = &member.statement;
+            // A voter that awaits its readmission still votes.
+            held.status.is_present()
+                && held.record.voter != VoterId::NEVER
+                && self.learner.standing_of(held).attendance != Attendance::Unreachable
         })
     }
 }

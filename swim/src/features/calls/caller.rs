@@ -204,7 +204,8 @@ impl Caller {
 pub(super) fn choose(target: &Target, cx: &CallContext<'_>) -> Result<Vec<Name>, CallError> {
     let there = |tag: Option<&(String, String)>| {
         let members = cx.members.iter().map(|member| &member.statement);
-        let there = members.filter(|held| matches!(held.status, Status::Alive | Status::Suspect));
+        // The standing only ranks these: a call for all members also goes to those in an outage.
+        let there = members.filter(|held| held.status.is_present());
         let tagged = there.filter(|held| {
             tag.is_none_or(|(key, value)| held.record.tags.value(key) == Some(value))
         });

@@ -48,7 +48,7 @@ impl Calls {
                 .members
                 .get(to.as_str())
                 .map(|held| held.statement.status);
-            if !matches!(held, Some(Status::Alive | Status::Suspect)) {
+            if !held.is_some_and(Status::is_present) {
                 for number in connection.numbers.clone() {
                     self.fail_unreachable(number, cx);
                 }
