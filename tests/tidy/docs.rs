@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Command;
 
+use muster_swim::sim::Property;
 use muster_tests::muster_binary;
 
 use crate::files::{self, File};
@@ -159,15 +160,14 @@ fn the_tests_of_the_guarantees_exist() {
     let names = cells.flat_map(quoted).filter(|name| !name.contains('/'));
     let names: Vec<&str> = names.collect();
     let lines = files.iter().flat_map(|file| file.text.lines());
-    let may_define = |line: &&str| ["fn ", "def ", "=> \""].iter().any(|of| line.contains(of));
+    let may_define = |line: &&str| ["fn ", "def "].iter().any(|of| line.contains(of));
     let definitions: String = lines.filter(may_define).collect();
     let is_missing = |name: &&&str| {
-        let forms = [
-            format!("fn {name}("),
-            format!("def {name}("),
-            format!("=> \"{name}\","),
-        ];
-        !forms.iter().any(|form| definitions.contains(form))
+        let forms = [format!("fn {name}("), format!("def {name}(")];
+        let is_property = Property::ALL
+            .iter()
+            .any(|property| property.name() == **name);
+        !is_property && !forms.iter().any(|form| definitions.contains(form))
     };
     let missing = names.iter().filter(is_missing).map(ToString::to_string);
     files::none(

@@ -1,11 +1,11 @@
 //! Cuts, the unit of agreement, and the numbers that identify views, terms and histories.
 
 use std::collections::BTreeSet;
-use std::fmt;
 use std::sync::Arc;
 
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use strum::{Display, IntoStaticStr};
 
 use super::evidence::Evidence;
 use super::{LogEntry, TableChange};
@@ -89,7 +89,21 @@ impl Lineage {
 /// assert_eq!(Verdict::Up.as_str(), "up");
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    Serialize,
+    Deserialize,
+    Display,
+    IntoStaticStr,
+)]
+#[strum(serialize_all = "kebab-case")]
 pub enum Verdict {
     /// The instance is in the view.
     Up,
@@ -110,17 +124,7 @@ impl Verdict {
 
     /// The value used in listings and JSON.
     pub fn as_str(self) -> &'static str {
-        match self {
-            Verdict::Up => "up",
-            Verdict::Dead => "dead",
-            Verdict::Left => "left",
-        }
-    }
-}
-
-impl fmt::Display for Verdict {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.pad(self.as_str())
+        self.into()
     }
 }
 

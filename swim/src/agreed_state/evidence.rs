@@ -1,6 +1,7 @@
 //! The evidence for a decision: what each observer found, when, and with what weight.
 
 use serde::{Deserialize, Serialize};
+use strum::IntoStaticStr;
 
 use crate::base::bounded::at_most;
 use crate::base::{ProbeFailure, Time, limits};
@@ -38,7 +39,8 @@ pub enum Finding {
 ///
 /// assert_eq!(Reason::Disputed.as_str(), "disputed");
 /// ```
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub enum Reason {
     /// All or nearly all observers failed to reach the member.
     Unreached,
@@ -56,12 +58,7 @@ pub enum Reason {
 impl Reason {
     /// The value used in listings and JSON.
     pub fn as_str(&self) -> &'static str {
-        match self {
-            Reason::Unreached => "unreached",
-            Reason::Disputed => "disputed",
-            Reason::DegradedTooLong => "degraded-too-long",
-            Reason::Operator { .. } => "operator",
-        }
+        self.into()
     }
 }
 

@@ -2,6 +2,8 @@
 
 use std::collections::VecDeque;
 
+use strum::IntoStaticStr;
+
 use super::output::Output;
 use crate::base::{Time, Timers};
 
@@ -24,11 +26,12 @@ impl Agenda {
     /// When the next timer is due, and its name.
     pub(crate) fn poll_timeout(&self) -> Option<(Time, &'static str)> {
         let (at, timer) = self.timers.first()?;
-        Some((at, timer.reason()))
+        Some((at, timer.into()))
     }
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub(crate) enum Timer {
     /// The consensus has a deadline.
     Voting,
@@ -52,23 +55,4 @@ pub(crate) enum Timer {
     StoredView,
     /// The next members are notified that this voter has lost or regained the quorum.
     Notices,
-}
-
-impl Timer {
-    /// The timer's name in logs and traces.
-    pub(crate) fn reason(self) -> &'static str {
-        match self {
-            Timer::Voting => "voting",
-            Timer::Govern => "govern",
-            Timer::Reports => "reports",
-            Timer::Ask => "ask",
-            Timer::Found => "found",
-            Timer::Disk => "disk",
-            Timer::Quorum => "quorum",
-            Timer::Restart => "restart",
-            Timer::Join => "join",
-            Timer::StoredView => "stored-view",
-            Timer::Notices => "notices",
-        }
-    }
 }

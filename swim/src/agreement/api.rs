@@ -4,6 +4,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use strum::IntoStaticStr;
+
 use crate::agreed_state::{Epoch, Evidence, Lineage, View, VoterId, VoterKey};
 use crate::base::{ConfigError, Time};
 use crate::members::{Instance, Name};
@@ -224,7 +226,8 @@ fn quorum_held(alive: usize, voters: usize) -> String {
 /// }
 /// assert_eq!(Quorum::Lost.as_str(), "lost");
 /// ```
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub enum Quorum {
     /// No cluster has formed, or this member has not joined one yet. A member that has restarted
     /// or just joined stays in this state until it learns of the quorum, for at most three leases.
@@ -238,11 +241,7 @@ pub enum Quorum {
 impl Quorum {
     /// The value used in listings and JSON.
     pub fn as_str(self) -> &'static str {
-        match self {
-            Quorum::Forming => "forming",
-            Quorum::Held => "held",
-            Quorum::Lost => "lost",
-        }
+        self.into()
     }
 }
 
@@ -253,7 +252,8 @@ impl Quorum {
 ///
 /// assert_eq!(Role::NonVoting.as_str(), "non-voting");
 /// ```
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub enum Role {
     /// The member is one of the current voters.
     Voter,
@@ -264,10 +264,7 @@ pub enum Role {
 impl Role {
     /// The value used in listings and JSON.
     pub fn as_str(self) -> &'static str {
-        match self {
-            Role::Voter => "voter",
-            Role::NonVoting => "non-voting",
-        }
+        self.into()
     }
 }
 

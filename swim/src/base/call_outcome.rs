@@ -1,6 +1,7 @@
 //! What calls, the features that use them and the wire format all know of a call.
 
 use serde::{Deserialize, Serialize};
+use strum::IntoStaticStr;
 
 use crate::base::bounded;
 
@@ -44,7 +45,8 @@ pub enum CallOutcome {
 ///
 /// assert_eq!(NotDone::NoConsumer.as_str(), "no-consumer");
 /// ```
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub enum NotDone {
     /// The member has no consumer for the topic.
     NoConsumer,
@@ -59,6 +61,7 @@ pub enum NotDone {
     /// The member could not be reached in time.
     Unreached,
     /// The member runs an earlier release that does not support calls.
+    #[strum(serialize = "earlier-release")]
     Earlier,
     /// The calling or the called member was leaving.
     Leaving,
@@ -69,17 +72,7 @@ pub enum NotDone {
 impl NotDone {
     /// The value used in listings and JSON.
     pub fn as_str(self) -> &'static str {
-        match self {
-            NotDone::NoConsumer => "no-consumer",
-            NotDone::Full => "full",
-            NotDone::Expired => "expired",
-            NotDone::OtherLife => "other-life",
-            NotDone::MemberGone => "member-gone",
-            NotDone::Unreached => "unreached",
-            NotDone::Earlier => "earlier-release",
-            NotDone::Leaving => "leaving",
-            NotDone::NotHolder => "not-holder",
-        }
+        self.into()
     }
 }
 
@@ -90,7 +83,8 @@ impl NotDone {
 ///
 /// assert_eq!(Unknown::AtWork.as_str(), "at-work");
 /// ```
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub enum Unknown {
     /// The consumer disappeared after it began the call.
     ConsumerGone,
@@ -110,14 +104,7 @@ pub enum Unknown {
 impl Unknown {
     /// The value used in listings and JSON.
     pub fn as_str(self) -> &'static str {
-        match self {
-            Unknown::ConsumerGone => "consumer-gone",
-            Unknown::MemberGone => "member-gone",
-            Unknown::AtWork => "at-work",
-            Unknown::Silent => "silent",
-            Unknown::Leaving => "leaving",
-            Unknown::KeyReused => "key-reused",
-        }
+        self.into()
     }
 }
 

@@ -1,5 +1,7 @@
 //! The lifecycle of a member.
 
+use strum::IntoStaticStr;
+
 /// The stage of a node's lifecycle.
 ///
 /// ```
@@ -7,7 +9,8 @@
 ///
 /// assert_eq!(Lifecycle::Leaving.as_str(), "leaving");
 /// ```
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub enum Lifecycle {
     /// The node has seeds, and none has answered yet.
     Joining,
@@ -25,13 +28,7 @@ pub enum Lifecycle {
 impl Lifecycle {
     /// The value used in listings and JSON.
     pub fn as_str(self) -> &'static str {
-        match self {
-            Lifecycle::Joining => "joining",
-            Lifecycle::Member => "member",
-            Lifecycle::Leaving => "leaving",
-            Lifecycle::Left => "left",
-            Lifecycle::Removed => "removed",
-        }
+        self.into()
     }
 
     /// Whether the node still exchanges messages with others.

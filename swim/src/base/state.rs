@@ -1,8 +1,7 @@
 //! The state of a member, and the ways in which a probe of it can fail.
 
-use std::fmt;
-
 use serde::{Deserialize, Serialize};
+use strum::{Display, IntoStaticStr};
 
 /// The state of a member, as this node currently sees it.
 ///
@@ -11,7 +10,8 @@ use serde::{Deserialize, Serialize};
 ///
 /// assert_eq!(State::Suspect.as_str(), "suspect");
 /// ```
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Display, IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub enum State {
     /// The member answers this node or others.
     Alive,
@@ -33,20 +33,7 @@ pub enum State {
 impl State {
     /// The value used in listings and JSON.
     pub fn as_str(self) -> &'static str {
-        match self {
-            State::Alive => "alive",
-            State::Suspect => "suspect",
-            State::Degraded => "degraded",
-            State::Unreachable => "unreachable",
-            State::Left => "left",
-            State::Dead => "dead",
-        }
-    }
-}
-
-impl fmt::Display for State {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.pad(self.as_str())
+        self.into()
     }
 }
 
@@ -58,7 +45,21 @@ impl fmt::Display for State {
 /// assert!(ProbeFailure::Stalled < ProbeFailure::Refused);
 /// assert_eq!(ProbeFailure::CutOff.as_str(), "cut-off");
 /// ```
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    Serialize,
+    Deserialize,
+    Display,
+    IntoStaticStr,
+)]
+#[strum(serialize_all = "kebab-case")]
 pub enum ProbeFailure {
     /// The host accepts connections, but the process does not answer.
     Stalled,
@@ -73,17 +74,6 @@ pub enum ProbeFailure {
 impl ProbeFailure {
     /// The value used in events and JSON.
     pub fn as_str(self) -> &'static str {
-        match self {
-            ProbeFailure::Stalled => "stalled",
-            ProbeFailure::CutOff => "cut-off",
-            ProbeFailure::Refused => "refused",
-            ProbeFailure::Replaced => "replaced",
-        }
-    }
-}
-
-impl fmt::Display for ProbeFailure {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.pad(self.as_str())
+        self.into()
     }
 }

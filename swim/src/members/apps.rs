@@ -1,10 +1,10 @@
 //! Apps: the local programs that are attached to a member, their health, and how they ended.
 
-use std::fmt;
 use std::sync::Arc;
 
 use serde::ser::SerializeSeq;
 use serde::{Deserialize, Serialize};
+use strum::{Display, IntoStaticStr};
 
 use crate::base::limits;
 
@@ -39,8 +39,21 @@ pub struct Attachment(pub u64);
 /// assert_eq!(AppHealth::ALL.map(AppHealth::as_str), ["passing", "warning", "failing"]);
 /// ```
 #[derive(
-    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+    Clone,
+    Copy,
+    Debug,
+    Default,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    Serialize,
+    Deserialize,
+    Display,
+    IntoStaticStr,
 )]
+#[strum(serialize_all = "kebab-case")]
 pub enum AppHealth {
     /// Healthy. This is also the health of an app that reports nothing.
     #[default]
@@ -58,7 +71,10 @@ pub enum AppHealth {
 ///
 /// assert_eq!(Ending::Signalled { signal: 9 }.as_str(), "signalled");
 /// ```
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, IntoStaticStr,
+)]
+#[strum(serialize_all = "kebab-case")]
 pub enum Ending {
     /// Its process exited.
     Exited {
@@ -242,29 +258,14 @@ impl AppHealth {
 
     /// The value used in listings and JSON.
     pub fn as_str(self) -> &'static str {
-        match self {
-            AppHealth::Passing => "passing",
-            AppHealth::Warning => "warning",
-            AppHealth::Failing => "failing",
-        }
-    }
-}
-
-impl fmt::Display for AppHealth {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.pad(self.as_str())
+        self.into()
     }
 }
 
 impl Ending {
     /// The value used in events and JSON.
     pub fn as_str(self) -> &'static str {
-        match self {
-            Ending::Exited { .. } => "exited",
-            Ending::Signalled { .. } => "signalled",
-            Ending::Detached => "detached",
-            Ending::Lost => "lost",
-        }
+        self.into()
     }
 }
 

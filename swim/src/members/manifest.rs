@@ -7,6 +7,7 @@
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+use strum::IntoStaticStr;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::apps::{App, AppHealth, AppState, Apps, Attachment, Ending, check_name};
@@ -15,8 +16,9 @@ use crate::base::bounded::at_most;
 use crate::base::limits;
 
 /// Whether an endpoint is ready, and why not.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, IntoStaticStr)]
 #[non_exhaustive]
+#[strum(serialize_all = "kebab-case")]
 pub enum EndpointState {
     /// It works.
     Passing,
@@ -129,16 +131,7 @@ impl EndpointState {
 
     /// The value used in listings and JSON.
     pub fn as_str(self) -> &'static str {
-        match self {
-            EndpointState::Passing => "passing",
-            EndpointState::Warning => "warning",
-            EndpointState::Starting => "starting",
-            EndpointState::CheckFailed => "check-failed",
-            EndpointState::ReportedFailing => "reported-failing",
-            EndpointState::Draining => "draining",
-            EndpointState::MemberDraining => "member-draining",
-            EndpointState::NotHolder => "not-holder",
-        }
+        self.into()
     }
 
     /// The note that replaces an app's own in this state. Members exchange it and histories store

@@ -4,6 +4,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use strum::IntoStaticStr;
+
 use crate::agreed_state::{Epoch, Evidence, Verdict, View};
 use crate::base::Time;
 use crate::members::{App, Apps, Attachment, Ending, Incarnation, Instance, Name, Tags};
@@ -88,11 +90,14 @@ pub struct Event {
 /// assert!(is_verdict(&EventKind::Left));
 /// assert_eq!(EventKind::Left.as_str(), "member-left");
 /// ```
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub enum EventKind {
     /// Hint: the member is new to this node, answers again, or came back as a new instance.
+    #[strum(serialize = "member-reachable")]
     Reachable,
     /// Hint: a member could not reach this member.
+    #[strum(serialize = "member-suspect")]
     Suspect {
         /// The accuser.
         by: Name,
@@ -100,25 +105,31 @@ pub enum EventKind {
         silence: Option<ProbeFailure>,
     },
     /// Hint: the member did not refute a suspicion in time, or its instance has ended.
+    #[strum(serialize = "member-unreachable")]
     Unreachable {
         /// Why it is unreachable.
         cause: UnreachableCause,
     },
     /// The member has become [degraded](State::Degraded).
+    #[strum(serialize = "member-degraded")]
     Degraded {
         /// The observers' findings, if a coordinator has marked it and this node has seen that cut.
         evidence: Option<Arc<Evidence>>,
     },
     /// Verdict: this instance is a member.
+    #[strum(serialize = "member-up")]
     Up,
     /// Verdict: this instance is dead.
+    #[strum(serialize = "member-dead")]
     Dead {
         /// Why it was declared dead.
         cause: DeadCause,
     },
     /// Verdict: this instance left gracefully.
+    #[strum(serialize = "member-left")]
     Left,
     /// The member's tags or address changed.
+    #[strum(serialize = "member-updated")]
     Updated,
     /// An app attached to the member.
     AppUp {
@@ -299,23 +310,6 @@ pub enum RemovedCause {
 impl EventKind {
     /// The event's type, as used in logs and JSON.
     pub fn as_str(&self) -> &'static str {
-        match self {
-            EventKind::Reachable => "member-reachable",
-            EventKind::Suspect { .. } => "member-suspect",
-            EventKind::Unreachable { .. } => "member-unreachable",
-            EventKind::Degraded { .. } => "member-degraded",
-            EventKind::Up => "member-up",
-            EventKind::Dead { .. } => "member-dead",
-            EventKind::Left => "member-left",
-            EventKind::Updated => "member-updated",
-            EventKind::AppUp { .. } => "app-up",
-            EventKind::AppDown { .. } => "app-down",
-            EventKind::AppHealth { .. } => "app-health",
-            EventKind::CoordinatorChanged => "coordinator-changed",
-            EventKind::QuorumLost => "quorum-lost",
-            EventKind::QuorumRegained { .. } => "quorum-regained",
-            EventKind::SelfRemoved { .. } => "self-removed",
-            EventKind::SelfReadmitted => "self-readmitted",
-        }
+        self.into()
     }
 }

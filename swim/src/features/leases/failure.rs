@@ -1,6 +1,7 @@
 //! Why a program gave up a lock or a shard. The order of variants and fields is the wire format.
 
 use serde::{Deserialize, Deserializer, Serialize};
+use strum::{IntoStaticStr, VariantArray};
 
 use crate::base::limits;
 
@@ -23,8 +24,21 @@ pub struct Failure {
 }
 
 /// The kind of a [`Failure`]; see its example.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Serialize,
+    Deserialize,
+    IntoStaticStr,
+    VariantArray,
+)]
 #[non_exhaustive]
+#[strum(serialize_all = "kebab-case")]
 pub enum FailureKind {
     /// The work ended with an error.
     Error,
@@ -44,15 +58,11 @@ impl Failure {
 
 impl FailureKind {
     /// All kinds.
-    pub const ALL: &[FailureKind] = &[Self::Error, Self::CheckFailed, Self::Stalled];
+    pub const ALL: &[FailureKind] = FailureKind::VARIANTS;
 
     /// The value used in listings and JSON.
     pub fn as_str(self) -> &'static str {
-        match self {
-            FailureKind::Error => "error",
-            FailureKind::CheckFailed => "check-failed",
-            FailureKind::Stalled => "stalled",
-        }
+        self.into()
     }
 }
 

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use strum::IntoStaticStr;
 
 use super::WorkerSecret;
 use crate::base::{Time, Token, limits};
@@ -101,7 +102,8 @@ pub enum WorkerUpdate {
 /// ```
 /// assert_eq!(muster_swim::WaitReason::NameInUse.as_str(), "name-in-use");
 /// ```
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub enum WaitReason {
     /// No coordinator answers.
     NoCoordinator,
@@ -120,14 +122,7 @@ pub enum WaitReason {
 impl WaitReason {
     /// The value used in listings and JSON.
     pub fn as_str(self) -> &'static str {
-        match self {
-            WaitReason::NoCoordinator => "no-coordinator",
-            WaitReason::Recovering => "recovering",
-            WaitReason::NameInUse => "name-in-use",
-            WaitReason::CrashLoop => "crash-loop",
-            WaitReason::Drained => "drained",
-            WaitReason::Leaving => "leaving",
-        }
+        self.into()
     }
 }
 
@@ -136,7 +131,8 @@ impl WaitReason {
 /// ```
 /// assert_eq!(muster_swim::ShardCause::ReleaseTimeout.as_str(), "release-timeout");
 /// ```
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub enum ShardCause {
     /// The shard was moved to even out the load.
     Rebalanced,
@@ -151,10 +147,12 @@ pub enum ShardCause {
     /// No coordinator renewed its lease in time.
     NotRenewed,
     /// It did not read the renewals, because it was suspended or busy.
+    #[strum(serialize = "not-read")]
     Unread,
     /// It did not release a revoked shard in time.
     ReleaseTimeout,
     /// The coordinator does not know it as the owner.
+    #[strum(serialize = "not-known")]
     Unknown,
     /// Its member is leaving.
     Leaving,
@@ -163,18 +161,7 @@ pub enum ShardCause {
 impl ShardCause {
     /// The value used in listings and JSON.
     pub fn as_str(self) -> &'static str {
-        match self {
-            ShardCause::Rebalanced => "rebalanced",
-            ShardCause::Released => "released",
-            ShardCause::Left => "left",
-            ShardCause::Drained => "drained",
-            ShardCause::Closed => "closed",
-            ShardCause::NotRenewed => "not-renewed",
-            ShardCause::Unread => "not-read",
-            ShardCause::ReleaseTimeout => "release-timeout",
-            ShardCause::Unknown => "not-known",
-            ShardCause::Leaving => "leaving",
-        }
+        self.into()
     }
 }
 

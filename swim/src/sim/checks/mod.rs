@@ -17,6 +17,8 @@ mod whole_run;
 
 use std::fmt;
 
+use strum::{Display, IntoStaticStr, VariantArray};
+
 use crate::base::Time;
 
 pub(super) use agreement::AgreementCheck;
@@ -29,7 +31,10 @@ pub use whole_run::{
 };
 
 /// A property that a run can violate. [`Property::about`] returns its definition.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Display, IntoStaticStr, VariantArray,
+)]
+#[strum(serialize_all = "kebab-case")]
 pub enum Property {
     /// Checked across all processes at every step (design: One decider).
     OneDecider,
@@ -77,55 +82,11 @@ pub enum Property {
 
 impl Property {
     /// All properties, in declaration order.
-    pub const ALL: [Property; 21] = [
-        Property::OneDecider,
-        Property::AgreedOrder,
-        Property::EpochsNeverRepeat,
-        Property::NothingForgotten,
-        Property::VerdictsAreFinal,
-        Property::NoBusyMinority,
-        Property::SomebodyDecides,
-        Property::SelfRemoved,
-        Property::ReadsNeverGoBack,
-        Property::EventsTellTheTable,
-        Property::NoNewsTwice,
-        Property::InstanceNeverGoesBack,
-        Property::NoSelfReport,
-        Property::Closed,
-        Property::NoBusyLoop,
-        Property::NothingInThePast,
-        Property::Completeness,
-        Property::Accuracy,
-        Property::Refutation,
-        Property::Healing,
-        Property::ConstantCost,
-    ];
+    pub const ALL: &[Property] = Property::VARIANTS;
 
     /// The name used in reports and listings.
     pub fn name(self) -> &'static str {
-        match self {
-            Property::OneDecider => "one-decider",
-            Property::AgreedOrder => "agreed-order",
-            Property::EpochsNeverRepeat => "epochs-never-repeat",
-            Property::NothingForgotten => "nothing-forgotten",
-            Property::VerdictsAreFinal => "verdicts-are-final",
-            Property::NoBusyMinority => "no-busy-minority",
-            Property::SomebodyDecides => "somebody-decides",
-            Property::SelfRemoved => "self-removed",
-            Property::ReadsNeverGoBack => "reads-never-go-back",
-            Property::EventsTellTheTable => "events-tell-the-table",
-            Property::NoNewsTwice => "no-news-twice",
-            Property::InstanceNeverGoesBack => "instance-never-goes-back",
-            Property::NoSelfReport => "no-self-report",
-            Property::Closed => "closed",
-            Property::NoBusyLoop => "no-busy-loop",
-            Property::NothingInThePast => "nothing-in-the-past",
-            Property::Completeness => "completeness",
-            Property::Accuracy => "accuracy",
-            Property::Refutation => "refutation",
-            Property::Healing => "healing",
-            Property::ConstantCost => "constant-cost",
-        }
+        self.into()
     }
 
     /// The position of the corresponding guarantee in the design's list, counted from 1. `None` for
@@ -223,12 +184,6 @@ impl Property {
                  the size of the cluster."
             }
         }
-    }
-}
-
-impl fmt::Display for Property {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.pad(self.name())
     }
 }
 

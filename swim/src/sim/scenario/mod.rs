@@ -22,6 +22,8 @@ mod traffic;
 
 use std::time::Duration;
 
+use strum::IntoStaticStr;
+
 pub use builtin::BuiltIn;
 pub use jobs::JobFate;
 pub use out_of_service::ServiceOutcome;
@@ -118,7 +120,8 @@ pub enum Whom {
 }
 
 /// What a step does to each affected member.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub enum Fault {
     /// The process is killed.
     Crash,
@@ -281,25 +284,7 @@ impl Fault {
 
     /// The name used in scenario files and reports.
     pub fn as_str(&self) -> &'static str {
-        match self {
-            Fault::Crash => "crash",
-            Fault::CrashHost => "crash-host",
-            Fault::Pause => "pause",
-            Fault::Block => "block",
-            Fault::BlockProber => "block-prober",
-            Fault::Starve(_) => "starve",
-            Fault::Loss { .. } => "loss",
-            Fault::Partition => "partition",
-            Fault::Cut(_) => "cut",
-            Fault::PartialPartition(_) => "partial-partition",
-            Fault::ResetStreams => "reset-streams",
-            Fault::ClockRate(_) => "clock-rate",
-            Fault::ClockJump(_) => "clock-jump",
-            Fault::Leave => "leave",
-            Fault::Restart => "restart",
-            Fault::Join => "join",
-            Fault::Network(_) => "network",
-        }
+        self.into()
     }
 }
 

@@ -29,6 +29,7 @@ use chacha20poly1305::XChaCha20Poly1305;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use serde::{Deserialize, Serialize};
+use strum::IntoStaticStr;
 use zeroize::Zeroizing;
 
 pub(crate) use datagram::Origin;
@@ -48,7 +49,8 @@ use crate::members::Name;
 /// assert_eq!(Plaintext::default(), Plaintext::Refuse);
 /// assert_eq!(Plaintext::Accept.as_str(), "accept");
 /// ```
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub enum Plaintext {
     /// Encrypt all traffic, and drop unencrypted traffic.
     #[default]
@@ -64,11 +66,7 @@ pub enum Plaintext {
 impl Plaintext {
     /// The value used in settings and JSON.
     pub fn as_str(self) -> &'static str {
-        match self {
-            Plaintext::Refuse => "refuse",
-            Plaintext::Accept => "accept",
-            Plaintext::Send => "send",
-        }
+        self.into()
     }
 }
 
