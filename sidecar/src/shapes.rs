@@ -136,7 +136,7 @@ pub(crate) fn neighbours(node: &Node, places: &[RingPlace]) -> Rings {
         buddies,
         links: Vec::new(),
         contacts: Vec::new(),
-        period_ms: millis(node.config().period),
+        period_ms: millis(node.settings().period),
     }
 }
 

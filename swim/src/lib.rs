@@ -42,7 +42,7 @@
 //! | learn who has joined or failed | [`Event`], [`Node::members`], [`Agreement`] |
 //! | see two nodes find each other | `examples/two_nodes.rs` |
 //!
-//! Most other items are the arguments and results of locks, shards, calls, ledgers and services.
+//! Everything else is the interface to the agent, and may change in any release.
 
 #![cfg_attr(
     test,
@@ -90,27 +90,28 @@ pub use base::config::{Config, ConfigError, Mechanisms, NotifySuspects, Protocol
 pub use base::rng::Seed;
 pub use base::time::Time;
 pub use features::calls::{
-    CallError, CallId, CallOutcome, CallUpdate, ConsumerId, NewCall, NotDone, Offer, OfferError,
-    OfferId, Target, Unknown,
+    Binding, CallError, CallId, CallOutcome, CallUpdate, ConsumerId, NewCall, NotDone, Offer,
+    OfferError, OfferId, Target, Unknown,
 };
 pub use features::latency::{LatencyRow, LatencyTicket};
 pub use features::leases::{Failure, FailureKind};
 pub use features::ledgers::{
     AppId, LedgerAnswer, LedgerError, LedgerHistory, LedgerId, LedgerInfo, LedgerPick,
-    LedgerTicket, LockLedgerError, LockLedgerRequest, NewLedger, StoredLedgersError,
+    LedgerTicket, LockLedgerRequest, NewLedger, StoredLedgersError,
 };
 pub use features::locks::{
     Deferral, InvalidLockSecret, LockAnswer, LockChange, LockEnding, LockEntry, LockEntryKind,
-    LockError, LockHolder, LockId, LockInfo, LockOptions, LockSecret, LockSteering, LockSuccession,
-    LockTicket, LockUpdate, LockWaiter, LostCause, NewLock, PastHolder, RunDecision, RunOutcome,
-    Token, WaiterStanding,
+    LockError, LockHolder, LockId, LockInfo, LockOperation, LockOptions, LockOutput,
+    LockResumption, LockSecret, LockSteering, LockSuccession, LockTicket, LockUpdate, LockWaiter,
+    LostCause, NewLock, PastHolder, RunDecision, RunOutcome, Token, WaiterStanding,
 };
 pub use features::records::RecordsMessage;
 pub use features::services::{CatalogState, Endpoint, Listing, ServiceUpdate};
 pub use features::shards::{
     FailingShard, GroupTable, GroupTotals, NewWorker, PastOwner, ShardAnswer, ShardCause,
-    ShardChange, ShardError, ShardInfo, ShardLimit, ShardOwner, ShardQuery, ShardState, ShardStats,
-    ShardTicket, WaitReason, WorkerId, WorkerInfo, WorkerSecret, WorkerUpdate,
+    ShardChange, ShardDetail, ShardError, ShardInfo, ShardLimit, ShardOutput, ShardOwner,
+    ShardQuery, ShardState, ShardStats, ShardTicket, WaitReason, WorkerId, WorkerInfo,
+    WorkerSecret, WorkerStart, WorkerUpdate,
 };
 pub use members::{
     App, AppError, AppHealth, AppState, Apps, Attachment, Ending, EndpointState, Incarnation,
@@ -118,11 +119,12 @@ pub use members::{
     Status, TagError, Tags,
 };
 pub use node::{
-    Action, AgreedSetting, Agreement, Answer, AskError, Awaited, CaseFile, ClusterVersion,
-    ContactInfo, Deadline, Identity, KeyChange, KeyHolder, KeyRefusal, KeyReport, KeyTicket,
-    Lifecycle, LinkInfo, LinkState, NewError, Node, PersistentState, Quorum, RecoverError,
-    RingPlace, Role, SaveTicket, SeedError, SeedInfo, Stop, StreamEnd, StreamId, Ticket,
-    UnsupportedPeer, ViewPosition, VoterProtocol, Write,
+    Action, AgreedSetting, Agreement, Answer, AskError, Awaited, CallRequest, CallView, CaseFile,
+    ClusterVersion, ContactInfo, Deadline, Drain, Identity, KeyChange, KeyHolder, KeyRefusal,
+    KeyReport, KeyTicket, LedgerRequest, LedgerView, Lifecycle, LinkInfo, LinkState, LockRequest,
+    LockView, NewError, Node, PersistentState, Quorum, RecordsRequest, RecoverError, RingPlace,
+    Role, SaveTicket, SeedError, SeedInfo, ServiceRequest, ServiceView, ShardRequest, ShardView,
+    Stop, StreamEnd, StreamId, Ticket, UnsupportedPeer, ViewPosition, VoterProtocol, Write,
 };
 pub use protocol::membership::{CheckResult, Registration, Thresholds};
 pub use runtime::event::{

@@ -195,7 +195,7 @@ impl Handle {
                 agreement.coordinator,
                 agreement.quorum,
                 node.lifecycle(),
-                node.is_starting_watch(),
+                node.locks().is_starting_watch() || node.shards().is_starting_watch(),
                 node.digest(),
             )
         });

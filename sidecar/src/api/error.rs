@@ -6,8 +6,8 @@ use hyper::body::Bytes;
 use hyper::header::{ALLOW, CONTENT_TYPE, HeaderValue};
 use hyper::{Response, StatusCode};
 use muster_swim::{
-    AppError, AskError, CallError, KeyRefusal, LedgerError, LockError, LockLedgerError, OfferError,
-    RecoverError, SeedError, ServiceError, ShardError, TagError,
+    AppError, AskError, CallError, KeyRefusal, LedgerError, LockError, OfferError, RecoverError,
+    SeedError, ServiceError, ShardError, TagError,
 };
 
 use crate::access::{Class, Peer};
@@ -563,34 +563,22 @@ fn kind_of_call(error: &CallError) -> Kind {
     }
 }
 
-impl From<LockLedgerError> for ApiError {
-    fn from(error: LockLedgerError) -> ApiError {
-        #[allow(clippy::wildcard_enum_match_arm, reason = "it is not exhaustive")]
-        let kind = match &error {
-            LockLedgerError::NotHolder => Kind::Closed,
-            LockLedgerError::Lost => Kind::Lost,
-            LockLedgerError::Full(_) => Kind::LedgersFull,
-            LockLedgerError::Ledger(error) => kind_of_ledger(error),
-            // As for `Interrupted`, the outcome is unknown.
-            _ => Kind::TooFewCopies,
-        };
-        ApiError::new(kind, error.to_string())
-    }
-}
-
 fn kind_of_ledger(error: &LedgerError) -> Kind {
     match error {
         LedgerError::TooLong(_) => Kind::BodyTooLarge,
         LedgerError::Copies(_) => Kind::InvalidRequest,
-        LedgerError::TooManyNames(_) | LedgerError::TooManyLeft(_) => Kind::LedgersFull,
+        LedgerError::TooManyNames(_)
+        | LedgerError::TooManyLeft(_)
+        | LedgerError::TooManyLocks(_) => Kind::LedgersFull,
         LedgerError::Busy => Kind::TooManyWaiting,
-        LedgerError::Closed => Kind::Closed,
+        LedgerError::Closed | LedgerError::NotHolder => Kind::Closed,
         LedgerError::NoQuorum | LedgerError::NoMember => Kind::NoCoordinator,
-        LedgerError::TooFew { .. } => Kind::TooFewCopies,
+        // In both cases, the outcome is unknown.
+        LedgerError::TooFew { .. } | LedgerError::Interrupted => Kind::TooFewCopies,
         LedgerError::Several { .. } | LedgerError::StillWritten { .. } => Kind::WhichLedger,
         LedgerError::NoSuchMember(_) => Kind::NoSuchMember,
         LedgerError::None { .. } => Kind::NoSuchLedger,
-        LedgerError::Lost { .. } => Kind::Lost,
+        LedgerError::Lost { .. } | LedgerError::LockLedgerLost => Kind::Lost,
         LedgerError::Silent(_) => Kind::HolderSilent,
         LedgerError::Stopped => Kind::Stopping,
     }

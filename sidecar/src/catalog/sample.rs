@@ -34,7 +34,7 @@ pub(crate) fn catalog(services: &[(&str, u32)]) -> Arc<SharedCatalog> {
     let registration = Registration::new(Service::new("model", 80));
     node.attach_service("model", &registration, None, now)
         .expect("a valid service");
-    let model: Listing = node.service("model").expect("it was just attached");
+    let model: Listing = node.services().get("model").expect("it was just attached");
     let member = node.members().next().expect("a node knows itself");
     let endpoint = |service: &str, number: u32| {
         let mut definition = Service::new(service, 80);

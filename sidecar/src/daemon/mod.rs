@@ -198,7 +198,7 @@ async fn run_instance(
         TagStore::open(tag_location, &settings, previous).map_err(system("restore the tags"))?;
     identity.tags = tags;
     let origin = identity.instance.0;
-    let node = Node::with_settings(settings.protocol(), identity, memory, seed, clock.now());
+    let node = Node::new(settings.protocol(), identity, memory, seed, clock.now());
     let mut node = node.map_err(AgentError::from)?;
     node.set_keys(ring, settings.plaintext.unwrap_or_default(), clock.now());
     let (ipv4, ipv6) = sockets.address_families();
@@ -283,7 +283,7 @@ async fn run_instance(
     ledger_file.iter().for_each(LedgerFile::remove);
     let result = running.run(missed, early).await;
     if let Some(file) = ledger_file
-        && let Some(ledgers) = handle.read(Node::lock_ledgers_to_store)
+        && let Some(ledgers) = handle.read(|node| node.ledgers().of_locks_to_store())
     {
         file.store(ledgers).await;
     }

@@ -386,7 +386,7 @@ fn the_port_is_closed_when_the_event_loop_returns() {
         let (memory, store) =
             agent::open_storage(&mut settings.clone(), false).expect("no storage");
         let seed = agent::generate_seed().expect("random numbers");
-        let node = Node::with_settings(settings.protocol(), identity, memory, seed, clock.now());
+        let node = Node::new(settings.protocol(), identity, memory, seed, clock.now());
         let (node, events) = (
             node.expect("valid settings"),
             EventLog::new(1, settings.event_buffer),

@@ -117,7 +117,7 @@ pub(crate) fn lock(info: &LockInfo, clock: &Clock) -> Lock {
 /// Converts locks, with their pauses and with what ended their earlier holders.
 pub(crate) fn locks(all: &[LockInfo], node: &Node, clock: &Clock) -> Vec<Lock> {
     let now = clock.now();
-    let paused = node.paused_locks(now);
+    let paused = node.locks().paused(now);
     let convert = |info: &LockInfo| {
         let mut lock = lock_with_endings(info, node, clock);
         let found = paused.binary_search_by(|(name, _)| name.cmp(&info.name));
@@ -173,7 +173,7 @@ fn explain_standing(standing: &WaiterStanding) -> Option<(&'static str, String)>
 fn lock_with_endings(info: &LockInfo, node: &Node, clock: &Clock) -> Lock {
     let mut lock = lock(info, clock);
     for (past, shown) in info.past.iter().zip(&mut lock.past) {
-        let Some(ending) = node.lock_ending(past.token) else {
+        let Some(ending) = node.locks().ending(past.token) else {
             continue;
         };
         shown.reason = ending.as_str().into();
@@ -199,22 +199,22 @@ pub(crate) const INELIGIBLE: &str = "this request is ineligible, so it is passed
 /// Adds what only the node's present state says about a request.
 pub(crate) fn annotate_lock_line(line: &mut LockLine, news: &LockUpdate, node: &Node, now: Time) {
     let (reason, detail) = match news {
-        LockUpdate::Held { lock, .. } if node.is_lock_moving(*lock) => (
+        LockUpdate::Held { lock, .. } if node.locks().is_moving(*lock) => (
             "moving",
             "the lock is being moved; stop the work and release it",
         ),
-        LockUpdate::Held { lock, .. } if node.is_lock_paused(*lock, now) => (
+        LockUpdate::Held { lock, .. } if node.locks().is_paused(*lock, now) => (
             "paused",
             "its failover is paused; keep it even if the work hangs",
         ),
-        LockUpdate::Waits { lock, .. } if node.is_lock_ineligible(*lock) => {
+        LockUpdate::Waits { lock, .. } if node.locks().is_ineligible(*lock) => {
             ("ineligible", INELIGIBLE)
         }
         LockUpdate::Waits { ahead: Some(_), .. }
         | LockUpdate::Refused {
             error: LockError::Unsure(_),
             ..
-        } if node.is_draining_locks() => ("drained", DRAINED),
+        } if node.locks().is_draining() => ("drained", DRAINED),
         LockUpdate::Waits { .. }
         | LockUpdate::Held { .. }
         | LockUpdate::Lost { .. }
@@ -230,7 +230,10 @@ pub(crate) fn lock_event(change: &LockChange, node: &Node, clock: &Clock) -> Eve
         true => "lock-held",
         false => "lock-free",
     };
-    let ending = node.lock_ending(change.token).filter(|_| !change.is_held);
+    let ending = node
+        .locks()
+        .ending(change.token)
+        .filter(|_| !change.is_held);
     let details = Details {
         cause: ending.map(|ending| ending.as_str().into()),
         note: match ending {

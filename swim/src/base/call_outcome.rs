@@ -111,9 +111,10 @@ impl Unknown {
 /// The prefix of the lock name under which a call addresses a shard.
 pub(crate) const SHARD_PREFIX: &str = "muster.shard.";
 
-/// Which calls of its topic a consumer gets. A worker is given by the number of its id.
+/// Which calls of its topic a consumer gets. A worker is given by the number of its id. See the
+/// example of [`Node::attend`](crate::Node::attend).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Binding {
+pub enum Binding {
     /// All that are not addressed to a shard.
     Member,
     /// Those for the shards of this worker that have no consumer of their own.

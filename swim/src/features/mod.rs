@@ -148,10 +148,7 @@ impl Features {
             ToFeatures::Answered(ticket, answer) if self.pending.contains_key(&ticket) => {
                 let outcome = match answer {
                     Answer::Failed(_) => CallOutcome::NotDone(NotDone::Unreached),
-                    Answer::Current(_)
-                    | Answer::Removed(_)
-                    | Answer::Keys(_)
-                    | Answer::Protocols(_) => CallOutcome::Told,
+                    Answer::Current(_) | Answer::Removed(_) | Answer::Keys(_) => CallOutcome::Told,
                 };
                 self.handle(ToFeatures::Responded(ticket, outcome), cx);
             }

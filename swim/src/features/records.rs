@@ -16,10 +16,10 @@ use crate::runtime::{Sender, Topic};
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A request for stored history, or its result; see the example of
-/// [`Node::request_records`](crate::Node::request_records).
+/// [`RecordsRequest`](crate::RecordsRequest).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RecordsMessage {
-    /// Another member's request, which [`Node::send_records`](crate::Node::send_records) answers.
+    /// Another member's request, which needs a [response](crate::RecordsRequest::Respond).
     Request(OfferId, Vec<u8>),
     /// A member's response. `None` if it did not respond.
     Response(Name, Option<Vec<u8>>),

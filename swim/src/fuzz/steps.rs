@@ -180,7 +180,7 @@ fn command(world: &mut World, script: &mut Script<'_>) {
 fn recover(node: &mut Node, now: Time) {
     let alive = node.members().filter(|held| held.state == State::Alive);
     let survivors: Vec<Name> = alive.map(|held| held.name).collect();
-    drop(node.recover(&survivors, now));
+    drop(node.recover(&survivors, Duration::ZERO, now));
 }
 
 fn change(script: &mut Script<'_>) -> KeyChange {
@@ -202,7 +202,7 @@ fn look(world: &World, at: usize) {
     let node = &world.hosts[at].node;
     let members = node.members().count();
     assert!(node.present() <= members, "who is present is known");
-    assert_eq!(node.rings().len(), node.config().rings);
+    assert_eq!(node.rings().len(), node.settings().rings);
     let _ = (node.agreement(world.now), node.mark(), node.links());
     let _ = (node.contacts(), node.seeds(), node.apps(), node.stats());
     for member in node.members() {

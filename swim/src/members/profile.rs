@@ -52,11 +52,6 @@ impl Profile {
         })
     }
 
-    pub(crate) fn outage_tolerance(&self) -> Duration {
-        let [tolerance, ..] = self.timing.values;
-        tolerance
-    }
-
     /// The lease that the member, as a voter, assumes to be outstanding when it knows no better.
     pub(crate) fn longest_lock_lease(&self) -> Duration {
         Duration::from_millis(self.longest_lock_lease_ms.into())

@@ -59,7 +59,7 @@ use crate::base::Time;
 pub use crate::base::lifecycle::Lifecycle;
 use crate::base::limits;
 pub use crate::base::stream::{StreamEnd, StreamId};
-use crate::base::{Config, ConfigError, ProtocolSettings};
+use crate::base::{ConfigError, ProtocolSettings};
 use crate::base::{Seed, queue};
 use crate::features::Features;
 use crate::members::{
@@ -83,6 +83,10 @@ pub use crate::runtime::key_change::{KeyChange, KeyHolder, KeyRefusal, KeyReport
 use crate::runtime::{Local, Shared};
 use crate::wire;
 pub use cluster::{ClusterVersion, RingPlace, UnsupportedPeer};
+pub use features::{
+    CallRequest, CallView, Drain, LedgerRequest, LedgerView, LockRequest, LockView, RecordsRequest,
+    ServiceRequest, ServiceView, ShardRequest, ShardView,
+};
 pub use timing::AgreedSetting;
 
 /// A node's identity. Only the tags and the instance can change, and the instance only increases.
@@ -160,8 +164,9 @@ pub struct Node {
 type Fire = fn(&mut Node);
 
 impl Node {
-    /// Creates a node, which is a cluster of one until it joins another. Fails with the first
-    /// setting that is out of range; [`Config::check`] lists all of them.
+    /// Creates a node, which is a cluster of one until it joins another. It takes a preset's
+    /// [`Config`](crate::Config), or [`ProtocolSettings`]. Fails with the first setting that is out
+    /// of range; [`Config::check`](crate::Config::check) lists all of them.
     ///
     /// ```
     /// use muster_swim::{Config, Identity, Instance, PersistentState, Name, NewError, Node};
@@ -177,7 +182,7 @@ impl Node {
     /// // A real program uses a random key and seed.
     /// let memory = PersistentState::volatile(VoterKey::from_seed(&[7; 32]));
     /// let node = Node::new(Config::lan(), identity, memory.clone(), 1, Time::ZERO)?;
-    /// assert_eq!(node.config(), &Config::lan());
+    /// assert_eq!(node.settings().config, Config::lan());
     ///
     /// let wrong = Config { rings: 1000, ..Config::lan() };
     /// let refused = Node::new(wrong, node.identity(), memory, 1, Time::ZERO);
@@ -185,24 +190,13 @@ impl Node {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn new(
-        config: Config,
+        settings: impl Into<ProtocolSettings>,
         identity: Identity,
         memory: PersistentState,
         seed: impl Into<Seed>,
         now: Time,
     ) -> Result<Node, NewError> {
-        Node::with_settings(config.into(), identity, memory, seed, now)
-    }
-
-    /// Like [`Node::new`], with an outage tolerance other than that of the preset. See the example
-    /// of [`ProtocolSettings`].
-    pub fn with_settings(
-        config: ProtocolSettings,
-        identity: Identity,
-        memory: PersistentState,
-        seed: impl Into<Seed>,
-        now: Time,
-    ) -> Result<Node, NewError> {
+        let config: ProtocolSettings = settings.into();
         if let Some(error) = config
             .check()
             .into_iter()

@@ -28,7 +28,7 @@ impl Formed {
         }
         table.share();
         let roster = founder
-            .config()
+            .settings()
             .parts
             .verdicts
             .then(|| first_view(founder, &table));
@@ -38,13 +38,13 @@ impl Formed {
 
 impl Node {
     /// Makes the prober block in its next send.
-    pub fn hold_prober(&mut self) {
+    pub(crate) fn hold_prober(&mut self) {
         self.detection.hold_prober();
     }
 
     /// Unblocks the prober. A round that has timed out in the meantime sends to its relays, and
     /// fails without waiting for them.
-    pub fn release_prober(&mut self, now: Time) {
+    pub(crate) fn release_prober(&mut self, now: Time) {
         self.enter(now);
         step!(self.detection.release_prober());
     }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::Node;
 use crate::agreed_state::ShortName;
-use crate::agreement::{Input as ToReplica, RecoverError};
+use crate::agreement::Input as ToReplica;
 use crate::base::config::TIMING_SETTINGS;
 use crate::base::{ConfigError, LockTiming, ProtocolSettings, Time};
 use crate::members::Name;
@@ -22,7 +22,6 @@ use crate::members::Name;
 /// assert_eq!((tolerance.name, tolerance.effective.as_secs()), ("outage_tolerance", 10));
 /// assert!(node.recovery_wait(now) > node.effective_settings().lock_lease());
 /// assert_eq!(node.grace_of(patient.lock_lease()), patient.termination_grace);
-/// assert_eq!(node.lease_limit(now), None);
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -81,12 +80,6 @@ impl Node {
             .collect()
     }
 
-    /// Always `None`, because no supported release limits the leases. See the example of
-    /// [`AgreedSetting`].
-    pub fn lease_limit(&self, _now: Time) -> Option<(Duration, Name)> {
-        None
-    }
-
     /// How long before the end of a lease of this length its holder must begin to stop. See the
     /// example of [`AgreedSetting`].
     pub fn grace_of(&self, lease: Duration) -> Duration {
@@ -116,25 +109,6 @@ impl Node {
     /// See the example of [`AgreedSetting`].
     pub fn recovery_wait(&self, now: Time) -> Duration {
         self.replica.recovery_wait(&self.around(now))
-    }
-
-    /// Like [`Node::recover`], but waits at least this long for earlier leases, up to
-    /// [`LOCK_LEASE`](crate::limits::LOCK_LEASE). This member may have missed an increase of the
-    /// timing. See the example of [`Node::recover`].
-    pub fn recover_after(
-        &mut self,
-        survivors: &[Name],
-        wait: Duration,
-        now: Time,
-    ) -> Result<(), RecoverError> {
-        self.enter(now);
-        // Peers of another release may have a quorum without this member, and its locks with it.
-        if let Some(peer) = self.unsupported_peers(now).first() {
-            return Err(RecoverError::Unnamed(peer.host.to_string()));
-        }
-        let result = self.with_replica(|replica, cx| replica.recover(survivors, wait, cx));
-        self.run();
-        result
     }
 
     pub(super) fn follow_agreed_timing(&mut self) {

@@ -143,8 +143,6 @@ pub enum Answer {
     Removed(View),
     /// Which member has which keys, and whether they were changed.
     Keys(KeyReport),
-    /// The protocol version of each voter.
-    Protocols(Vec<VoterProtocol>),
     /// The request failed.
     Failed(AskError),
 }

@@ -248,7 +248,10 @@ impl Cluster {
     pub(super) fn store_ledgers(&mut self, pid: Pid) {
         let process = self.process(pid);
         if process.has_data_dir {
-            let (name, ledgers) = (process.launch.disk(), process.node.lock_ledgers_to_store());
+            let (name, ledgers) = (
+                process.launch.disk(),
+                process.node.ledgers().of_locks_to_store(),
+            );
             let disk = self.disks.disks.entry(name).or_default();
             if !disk.full && !disk.hangs {
                 disk.ledgers = ledgers;

@@ -9,6 +9,8 @@ use super::network::Packet;
 use super::process::{Condition, Input, Pid};
 use super::streams::{Arrival, Medium, Side};
 use crate::base::{Time, limits};
+use crate::features::locks::LockOutput;
+use crate::features::shards::ShardOutput;
 use crate::node::{Action, KeyTicket, Node, SaveTicket, Stop};
 use crate::wire::ENCRYPTED;
 
@@ -359,56 +361,38 @@ impl Cluster {
             process.calls.push(news);
             self.changes += 1;
         }
-        while let Some((ticket, answer)) = process.node.poll_lock_ledger() {
-            process.lock_ledgers.insert(ticket, answer);
-            self.changes += 1;
-        }
         while let Some((ticket, answer)) = process.node.poll_ledger() {
             process.ledgers.insert(ticket, answer);
             self.changes += 1;
         }
-        while let Some(news) = process.node.poll_lock() {
-            let of = process.node.mark().map(|mark| mark.lineage);
-            process.locks.push((now, of, news));
+        let mark = process.node.mark();
+        let lineage = mark.map(|mark| mark.lineage);
+        while let Some(output) = process.node.poll_lock() {
+            match output {
+                LockOutput::Update(update) => process.locks.push((now, lineage, update)),
+                LockOutput::Answer(ticket, answer) => {
+                    drop(process.lock_answers.insert(ticket, answer))
+                }
+                LockOutput::Committed(_) => continue,
+            }
             self.changes += 1;
         }
-        while let Some((ticket, answer)) = process.node.poll_lock_answer() {
-            process.lock_answers.insert(ticket, answer);
-            self.changes += 1;
-        }
-        while let Some((ticket, answer)) = process.node.poll_succession() {
-            process.successions.insert(ticket, answer);
-            self.changes += 1;
-        }
-        while let Some((ticket, answer)) = process.node.poll_deferral() {
-            process.deferrals.insert(ticket, answer);
-            self.changes += 1;
-        }
-        while let Some((ticket, answer)) = process.node.poll_run() {
-            process.runs.insert(ticket, answer);
-            self.changes += 1;
-        }
-        while let Some((ticket, answer)) = process.node.poll_lock_entries() {
-            process.lock_entries.insert(ticket, answer);
-            self.changes += 1;
-        }
-        while let Some((worker, update)) = process.node.poll_worker() {
-            let of = process.node.mark().map(|mark| mark.lineage);
-            process.worker_updates.push((now, of, worker, update));
-            self.changes += 1;
+        while let Some(output) = process.node.poll_shards() {
+            match output {
+                ShardOutput::Update(worker, update) => {
+                    process.worker_updates.push((now, lineage, worker, update));
+                    self.changes += 1;
+                }
+                ShardOutput::Answer(ticket, answer) => {
+                    drop(process.shard_answers.insert(ticket, answer))
+                }
+                ShardOutput::Changed(change) => process.shard_changes.push(change),
+            }
         }
         process
             .latencies
             .extend(std::iter::from_fn(|| process.node.poll_latency()));
-        while let Some(change) = process.node.poll_shard_change() {
-            process.shard_changes.push(change);
-        }
-        while let Some((ticket, answer)) = process.node.poll_shard_answer() {
-            process.shard_answers.insert(ticket, answer);
-        }
         let read = process.clock.read(now);
-        let mark = process.node.mark();
-        let lineage = mark.map(|mark| mark.lineage);
         process
             .watch
             .on_history(lineage.map(|lineage| lineage.family));

@@ -14,10 +14,8 @@ use crate::agreed_state::Lineage;
 use crate::base::{Config, Time};
 use crate::features::calls::CallUpdate;
 use crate::features::latency::{LatencyRow, LatencyTicket};
-use crate::features::ledgers::{LedgerAnswer, LedgerError, LedgerTicket, LockLedgerError};
-use crate::features::locks::{
-    Deferral, LockAnswer, LockEntry, LockError, LockSuccession, LockTicket, LockUpdate, RunDecision,
-};
+use crate::features::ledgers::{LedgerAnswer, LedgerError, LedgerTicket};
+use crate::features::locks::{LockAnswer, LockError, LockTicket, LockUpdate};
 use crate::features::shards::{
     ShardAnswer, ShardChange, ShardError, ShardTicket, WorkerId, WorkerUpdate,
 };
@@ -247,14 +245,9 @@ pub(super) struct Process {
     pub(super) calls: Vec<CallUpdate>,
     /// Results of ledger requests.
     pub(super) ledgers: BTreeMap<LedgerTicket, Result<LedgerAnswer, LedgerError>>,
-    pub(super) lock_ledgers: BTreeMap<LedgerTicket, Result<Vec<u8>, LockLedgerError>>,
     /// Pending lock notifications, each with its time and history.
     pub(super) locks: Vec<(Time, Option<Lineage>, LockUpdate)>,
     pub(super) lock_answers: BTreeMap<LockTicket, Result<LockAnswer, LockError>>,
-    pub(super) successions: BTreeMap<LockTicket, Result<LockSuccession, LockError>>,
-    pub(super) runs: BTreeMap<LockTicket, Result<RunDecision, LockError>>,
-    pub(super) lock_entries: BTreeMap<LockTicket, Result<Vec<LockEntry>, LockError>>,
-    pub(super) deferrals: BTreeMap<LockTicket, Result<Option<Deferral>, LockError>>,
     /// Pending notifications for workers, each with its time and history.
     pub(super) worker_updates: Vec<(Time, Option<Lineage>, WorkerId, WorkerUpdate)>,
     pub(super) shard_changes: Vec<ShardChange>,
@@ -289,13 +282,8 @@ impl Process {
             answers: Vec::new(),
             calls: Vec::new(),
             ledgers: BTreeMap::new(),
-            lock_ledgers: BTreeMap::new(),
             locks: Vec::new(),
             lock_answers: BTreeMap::new(),
-            successions: BTreeMap::new(),
-            runs: BTreeMap::new(),
-            lock_entries: BTreeMap::new(),
-            deferrals: BTreeMap::new(),
             worker_updates: Vec::new(),
             shard_changes: Vec::new(),
             shard_answers: BTreeMap::new(),

@@ -492,7 +492,7 @@ fn a_watcher_gets_each_change_of_holder_once() {
     };
     let first = cluster.lock(pids[1], new(None)).expect("a valid request");
     let token = until_held(&mut cluster, pids[1], first, 100).expect("the lock is free");
-    cluster.watch_locks(watcher, true);
+    cluster.watch_locks(watcher, Some(std::time::Duration::ZERO));
     cluster.run_for(ms(200));
     next_news(&mut cluster, &mut heard);
     assert_eq!(heard, [], "earlier changes are not reported");
@@ -524,8 +524,7 @@ fn a_paced_watcher_gets_every_move_of_a_busy_lock_in_a_few_batches() {
     let (mut cluster, pids) = agreed(3, 6);
     cluster.run_for(secs(5));
     let watcher = pids[4];
-    cluster.pace_lock_watch(watcher, ms(250));
-    cluster.watch_locks(watcher, true);
+    cluster.watch_locks(watcher, Some(ms(250)));
     cluster.run_for(ms(300));
     let began = cluster.now();
     let hold = |cluster: &mut Cluster| {
@@ -553,8 +552,7 @@ fn a_paced_watcher_gets_every_move_of_a_busy_lock_in_a_few_batches() {
     cluster.take_lock_news(watcher);
     hold(&mut cluster);
     cluster.run_for(ms(20));
-    cluster.pace_lock_watch(watcher, ms(0));
-    cluster.watch_locks(watcher, true);
+    cluster.watch_locks(watcher, Some(ms(0)));
     cluster.run_for(ms(500));
     assert_eq!(cluster.take_lock_news(watcher).len(), 0);
 }

@@ -37,7 +37,10 @@ pub(crate) fn detailed(service: &str, port: u16) -> Registration {
 
 fn all_at(cluster: &Cluster, at: Pid) -> Vec<Endpoint> {
     let node = cluster.node(at);
-    let listings = node.service_names().filter_map(|name| node.service(name));
+    let listings = node
+        .services()
+        .names()
+        .filter_map(|name| node.services().get(name));
     listings.flat_map(|listing| listing.endpoints).collect()
 }
 
@@ -92,7 +95,7 @@ fn all_in(cluster: &Cluster, state: CatalogState) -> bool {
     cluster
         .up()
         .iter()
-        .all(|at| cluster.node(*at).catalog_state() == state)
+        .all(|at| cluster.node(*at).services().catalog_state() == state)
 }
 
 pub(crate) fn serve(cluster: &mut Cluster, pid: Pid, app: &str, registration: &Registration) {
@@ -132,7 +135,7 @@ fn stays(cluster: &mut Cluster, time: Duration, expected: &str) {
     while cluster.now() < until {
         cluster.run_for(ms(1));
         for at in cluster.up() {
-            if cluster.node(at).catalog_state() != CatalogState::Synchronizing {
+            if cluster.node(at).services().catalog_state() != CatalogState::Synchronizing {
                 let left = until.since(cluster.now());
                 assert_eq!(
                     listed(cluster, at),
@@ -217,9 +220,9 @@ fn endpoints_go_with_the_verdict_on_their_host_and_with_a_permanent_leave() {
         cluster.retire(pids[2]);
         cluster.run_for(ms(100));
         stays(&mut cluster, secs(3), "");
-        assert!(cluster.node(pids[0]).service("web").is_some());
+        assert!(cluster.node(pids[0]).services().get("web").is_some());
         cluster.run_for(limits::SERVICE_KEPT);
-        assert_eq!(cluster.node(pids[0]).service("web"), None);
+        assert_eq!(cluster.node(pids[0]).services().get("web"), None);
     }
 }
 
@@ -384,18 +387,23 @@ fn without_a_quorum_unreachable_endpoints_are_left_out_unless_none_would_remain(
             [listed(&cluster, pids[0]), listed(&cluster, pids[3])],
             ["n1", "n2"]
         );
-        let db = cluster.node(pids[3]).service("db").expect("it is known");
+        let db = cluster
+            .node(pids[3])
+            .services()
+            .get("db")
+            .expect("it is known");
         assert!(db.is_stale && db.endpoints[0].is_listed);
         assert!(
             !cluster
                 .node(pids[3])
-                .service("web")
+                .services()
+                .get("web")
                 .expect("it is known")
                 .is_stale
         );
         cluster.network().heal();
         must(&mut cluster, secs(20), "the quorum is back", |cluster| {
-            cluster.node(pids[3]).catalog_state() == CatalogState::Settling
+            cluster.node(pids[3]).services().catalog_state() == CatalogState::Settling
         });
         must(&mut cluster, secs(60), "all agree", |cluster| {
             all_list(cluster, "n1 n2") && all_in(cluster, CatalogState::Complete)
@@ -536,7 +544,7 @@ fn ten_services_per_member_cost_no_quiet_packets() {
         let newcomer = cluster.launch(seeded(size));
         cluster.open_catalog(newcomer, GRACE);
         let joined = must(&mut cluster, secs(10), "it answers", |cluster| {
-            cluster.node(newcomer).catalog_state() == CatalogState::Complete
+            cluster.node(newcomer).services().catalog_state() == CatalogState::Complete
         });
         assert_eq!(
             endpoints(&cluster, newcomer).len(),
@@ -577,7 +585,7 @@ fn all_checks_must_pass_and_details_outlast_a_new_address_and_a_restart() {
     for (is_on, list) in [(true, "n1 n2"), (false, "n1 n2 n3")] {
         cluster.set_maintenance(owner, is_on);
         becomes(&mut cluster, list);
-        assert!(!cluster.node(owner).is_draining());
+        assert!(!cluster.node(owner).services().is_draining());
     }
     web.service.address = Some([192, 0, 2, 7].into());
     web.named_checks

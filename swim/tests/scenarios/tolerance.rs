@@ -30,7 +30,7 @@ pub(crate) fn has_all_voters(cluster: &Cluster) -> bool {
             && !cluster.node(*pid).memory_failed()
     };
     let able = cluster.up().into_iter().filter(can_vote).count();
-    let most = match cluster.node(leader).config().voters {
+    let most = match cluster.node(leader).settings().voters {
         0 => 5,
         fixed => fixed,
     };

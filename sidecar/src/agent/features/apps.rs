@@ -50,20 +50,25 @@ impl AppSnapshot {
             return None;
         };
         // A service's health also depends on its check, which the next agent runs itself.
-        let (health, note, is_draining) = node.own_report(app).unwrap_or((*health, note, false));
+        let (health, note, is_draining) = node
+            .services()
+            .own_report(app)
+            .unwrap_or((*health, note, false));
         Some(AppSnapshot {
             health,
             note: note.to_owned(),
             is_draining,
-            ledger: node.ledger_history(app).unwrap_or_default(),
+            ledger: node.ledgers().history(app).unwrap_or_default(),
         })
     }
 
     fn is_current(&self, node: &Node, app: &str) -> bool {
         let report = (self.health, self.note.as_str(), self.is_draining);
-        node.own_report(app).is_none_or(|current| current == report)
+        node.services()
+            .own_report(app)
+            .is_none_or(|current| current == report)
             && (self.ledger.member.is_none()
-                || node.ledger_history(app).as_ref() == Some(&self.ledger))
+                || node.ledgers().history(app).as_ref() == Some(&self.ledger))
     }
 }
 

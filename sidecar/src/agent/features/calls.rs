@@ -7,7 +7,8 @@ use std::collections::BTreeMap;
 use std::rc::{Rc, Weak};
 
 use muster_swim::{
-    CallId, CallUpdate, ConsumerId, Name, NewCall, Node, Offer, OfferError, OfferId, Time, WorkerId,
+    Binding, CallId, CallRequest, CallUpdate, ConsumerId, Name, NewCall, Node, Offer, OfferError,
+    OfferId, Time, WorkerId,
 };
 use smol::channel::{Receiver, Sender, unbounded};
 
@@ -124,7 +125,7 @@ impl Calls {
         let calls = self.clone();
         let attend = move |handle: &Handle, now| {
             handle.check_running()?;
-            let id = handle.change(|node| node.attend(&topic, room, now));
+            let id = handle.change(|node| node.attend(&topic, Binding::Member, room, now));
             Ok(calls.register_consumer(id, None, None))
         };
         self.handle.run_in_loop(attend).await
@@ -135,14 +136,17 @@ impl Calls {
     pub(crate) async fn attend_shards(
         &self,
         topic: Name,
-        binding: (WorkerId, Option<u32>),
+        (worker, shard): (WorkerId, Option<u32>),
         room: usize,
     ) -> Result<Attending, CommandError> {
         let calls = self.clone();
         let attend = move |handle: &Handle, now| {
             handle.check_running()?;
-            let id = handle.change(|node| node.attend_shards(&topic, binding, room, now));
-            Ok(calls.register_consumer(id, None, Some(binding.0)))
+            let binding = shard.map_or(Binding::Worker(worker.0), |shard| {
+                Binding::Shard(worker.0, shard)
+            });
+            let id = handle.change(|node| node.attend(&topic, binding, room, now));
+            Ok(calls.register_consumer(id, None, Some(worker)))
         };
         self.handle.run_in_loop(attend).await
     }
@@ -158,7 +162,7 @@ impl Calls {
             if let Some(delivery) = clients.delivery_of(offer) {
                 delivery.undo(offer, handle, now);
             }
-            handle.change(|node| node.begin_call(offer, now))?;
+            handle.change(|node| node.request_call(CallRequest::Begin(offer), now))?;
             clients.begins.insert(offer, reply);
             Ok(())
         };
@@ -176,7 +180,12 @@ impl Calls {
         ) = (self.clone(), answer);
         let answer = move |handle: &Handle, reply: Reply<()>, now| {
             handle.check_running()?;
-            handle.change(|node| node.answer_call(offer, status, body, now))?;
+            let answer = CallRequest::Answer {
+                offer,
+                status,
+                body,
+            };
+            handle.change(|node| node.request_call(answer, now))?;
             if let Some(delivery) = calls.state().delivery_of(offer) {
                 delivery.on_answer(offer);
             }
@@ -188,7 +197,7 @@ impl Calls {
 
     /// The consumer that has received an offer.
     pub(crate) fn consumer_of(&self, offer: OfferId) -> Option<ConsumerId> {
-        self.handle.read(|node| node.call_consumer(offer))
+        self.handle.read(|node| node.calls().consumer(offer))
     }
 
     pub(super) fn deliver(&self) {
@@ -225,7 +234,7 @@ impl Calls {
         let ((updates, news), state) = (unbounded(), Rc::clone(&self.state));
         let _trigger = Rc::new(self.handle.on_drop(move |handle, now| {
             if state.borrow_mut().callers.remove(&id).is_some() {
-                handle.change(|node| node.give_up_call(id, now));
+                _ = handle.change(|node| node.request_call(CallRequest::Cancel(id), now));
             }
         }));
         let trigger = Rc::downgrade(&_trigger);
@@ -264,9 +273,10 @@ impl Calls {
     fn forward_if_released(&self, offer: OfferId, worker: WorkerId) {
         let shards = self.shards.clone();
         self.handle.defer(move |handle, now| {
-            let shard = handle.read(|node| node.called_shard(offer));
+            let shard = handle.read(|node| node.calls().shard(offer));
             if shard.is_some_and(|shard| shards.has_released(worker, shard)) {
-                let refused = handle.change(|node| node.begin_call(offer, now));
+                let refused =
+                    handle.change(|node| node.request_call(CallRequest::Begin(offer), now));
                 debug_assert!(refused.is_err(), "the node knows of the release");
             }
         });
@@ -283,7 +293,7 @@ impl Clients {
                 delivery.undo_if_unread(handle, now);
             }
         }
-        handle.change(|node| node.dismiss(id, now));
+        _ = handle.change(|node| node.request_call(CallRequest::Dismiss(id), now));
     }
 
     fn delivery_of(&self, offer: OfferId) -> Option<&Delivery> {
@@ -307,7 +317,7 @@ impl Clients {
                 return handle.defer(move |_, _| delivery::begin(id, offer, &calls));
             }
         }
-        let shard_of = |offer| handle.read(|node| node.called_shard(offer));
+        let shard_of = |offer| handle.read(|node| node.calls().shard(offer));
         let shard = shard_of(offer.id);
         if let Some(worker) = consumer.worker {
             self.shard_offers.retain(|of, _| shard_of(*of).is_some());

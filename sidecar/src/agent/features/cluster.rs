@@ -193,7 +193,7 @@ impl Cluster {
         }
         let recover = move |handle: &Handle, reply: Reply<()>, now| {
             handle.check_running()?;
-            let recovered = handle.change(|node| node.recover_after(&survivors, wait, now));
+            let recovered = handle.change(|node| node.recover(&survivors, wait, now));
             // A warning either way: a decision forced by a minority must be easy to find later.
             let survivors = Vec::from_iter(survivors.iter().map(Name::as_str)).join(",");
             match &recovered {

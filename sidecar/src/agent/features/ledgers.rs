@@ -4,9 +4,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use muster_swim::{
-    AppId, LedgerAnswer, LedgerError, LedgerPick, LedgerTicket, NewLedger, Node, Time,
-};
+use muster_swim::{LedgerAnswer, LedgerRequest, LedgerTicket, Node};
 
 use crate::agent::command_error::CommandError;
 use crate::agent::handle::Handle;
@@ -20,20 +18,7 @@ pub(crate) struct Ledgers {
     /// The clients that wait for the result of an operation.
     pending: Rc<RefCell<BTreeMap<LedgerTicket, Reply<LedgerAnswer>>>>,
     #[cfg(test)]
-    pub(crate) holders: Option<Rc<StandIn<LedgerCommand, LedgerAnswer>>>,
-}
-
-/// A client's operation on ledgers.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum LedgerCommand {
-    /// Write a ledger.
-    Write(NewLedger),
-    /// List the orphaned ledgers.
-    List,
-    /// Read the last version of a ledger.
-    Read(LedgerPick),
-    /// Delete a ledger.
-    Drop(LedgerPick),
+    pub(crate) holders: Option<Rc<StandIn<LedgerRequest, LedgerAnswer>>>,
 }
 
 impl Ledgers {
@@ -48,29 +33,25 @@ impl Ledgers {
 
     pub(crate) async fn execute(
         &self,
-        command: LedgerCommand,
+        request: LedgerRequest,
     ) -> Result<LedgerAnswer, CommandError> {
         #[cfg(test)]
-        if let Some(holders) = &self.holders {
-            return holders.ask(command).await;
+        if let Some(holders) = &self.holders
+            && !matches!(
+                request,
+                LedgerRequest::Write { app: Some(_), .. } | LedgerRequest::OfLock { .. }
+            )
+        {
+            return holders.ask(request).await;
         }
-        self.ask(|node, now| match command {
-            LedgerCommand::Write(ledger) => node.write_ledger(ledger, now),
-            LedgerCommand::List => Ok(node.list_ledgers(now)),
-            LedgerCommand::Read(pick) => Ok(node.read_ledger(pick, now)),
-            LedgerCommand::Drop(pick) => Ok(node.drop_ledger(pick, now)),
-        })
-        .await
-    }
-
-    /// Writes a ledger unless the app with this ID has ended.
-    pub(crate) async fn write_for_app(
-        &self,
-        app: AppId,
-        ledger: NewLedger,
-    ) -> Result<LedgerAnswer, CommandError> {
-        self.ask(move |node, now| node.write_app_ledger(app, ledger, now))
-            .await
+        let pending = Rc::clone(&self.pending);
+        let ask = move |handle: &Handle, reply, now| {
+            handle.check_running()?;
+            let ticket = handle.change(|node| node.request_ledger(request, now))?;
+            pending.borrow_mut().insert(ticket, reply);
+            Ok(())
+        };
+        self.handle.start_in_loop(ask).await
     }
 
     pub(super) fn deliver(&self) {
@@ -88,19 +69,5 @@ impl Ledgers {
                 reply.send(result.map_err(CommandError::Ledger));
             }
         }
-    }
-
-    async fn ask(
-        &self,
-        start: impl FnOnce(&mut Node, Time) -> Result<LedgerTicket, LedgerError> + 'static,
-    ) -> Result<LedgerAnswer, CommandError> {
-        let pending = Rc::clone(&self.pending);
-        let ask = move |handle: &Handle, reply, now| {
-            handle.check_running()?;
-            let ticket = handle.change(|node| start(node, now))?;
-            pending.borrow_mut().insert(ticket, reply);
-            Ok(())
-        };
-        self.handle.start_in_loop(ask).await
     }
 }

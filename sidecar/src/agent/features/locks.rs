@@ -6,9 +6,9 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use muster_swim::{
-    Deferral, Failure, LockAnswer, LockChange, LockEntry, LockError, LockId, LockInfo, LockOptions,
-    LockSecret, LockSuccession, LockTicket, LockUpdate, Name, NewLock, Node, RunDecision, Time,
-    Token,
+    Failure, LockAnswer, LockChange, LockEntry, LockId, LockInfo, LockOperation, LockOptions,
+    LockOutput, LockRequest, LockResumption, LockSecret, LockSuccession, LockTicket, LockUpdate,
+    Name, NewLock, Node, RunDecision, Time, Token,
 };
 use smol::channel::{Receiver, Sender, unbounded};
 
@@ -23,10 +23,7 @@ use crate::agent::report;
 use crate::history::Lease;
 use crate::{history, shapes};
 
-const WATCH: Watch = Watch {
-    enable: Node::watch_locks,
-    pace: Node::pace_lock_watch,
-};
+const WATCH: Watch = |node, pause, now| node.request_lock(LockRequest::Watch(pause), now);
 
 /// Serves the clients that request, query or watch locks.
 #[derive(Clone)]
@@ -48,16 +45,9 @@ pub(crate) struct Locking {
 #[derive(Default)]
 struct Clients {
     requests: BTreeMap<LockId, Sender<LockUpdate>>,
-    operations: Pending<LockAnswer>,
-    successions: Pending<LockSuccession>,
-    deferrals: Pending<Option<Deferral>>,
-    runs: Pending<RunDecision>,
-    entries: Pending<Vec<LockEntry>>,
+    operations: BTreeMap<LockTicket, Reply<LockAnswer>>,
     watchers: Watchers,
 }
-
-/// The clients that wait for one kind of answer.
-type Pending<T> = BTreeMap<LockTicket, Reply<T>>;
 
 impl Locking {
     /// Updates on the state of the request.
@@ -90,28 +80,36 @@ impl Locks {
         self.tenures.borrow_mut()
     }
 
-    pub(super) fn deliver(&self) {
-        let (handle, mut clients) = (&self.handle, self.state());
-        while let Some(news) = handle.change(Node::poll_lock) {
-            self.tenures().follow(&news);
-            match &news {
-                LockUpdate::Waits { lock, .. }
-                | LockUpdate::Held { lock, .. }
-                | LockUpdate::Lost { lock, .. }
-                | LockUpdate::Refused { lock, .. } => {
-                    if let Some(client) = clients.requests.get(lock) {
-                        let _ = client.try_send(news);
+    /// Passes the entries that this voter has seen committed to `on_committed`.
+    pub(super) fn deliver(&self, on_committed: impl Fn(LockEntry)) {
+        while let Some(output) = self.handle.change(Node::poll_lock) {
+            match output {
+                LockOutput::Update(news) => self.notify(news),
+                LockOutput::Answer(ticket, result) => {
+                    if let Some(reply) = self.state().operations.remove(&ticket) {
+                        reply.send(result.map_err(CommandError::Lock));
                     }
                 }
-                LockUpdate::Changed(change) => self.report_change(change, clients.watchers),
+                LockOutput::Committed(entry) => on_committed(entry),
             }
         }
         self.tenures().follow_watch();
-        answer_all(&mut clients.successions, Node::poll_succession, handle);
-        answer_all(&mut clients.deferrals, Node::poll_deferral, handle);
-        answer_all(&mut clients.runs, Node::poll_run, handle);
-        answer_all(&mut clients.entries, Node::poll_lock_entries, handle);
-        answer_all(&mut clients.operations, Node::poll_lock_answer, handle);
+    }
+
+    fn notify(&self, news: LockUpdate) {
+        self.tenures().follow(&news);
+        let clients = self.state();
+        match &news {
+            LockUpdate::Waits { lock, .. }
+            | LockUpdate::Held { lock, .. }
+            | LockUpdate::Lost { lock, .. }
+            | LockUpdate::Refused { lock, .. } => {
+                if let Some(client) = clients.requests.get(lock) {
+                    let _ = client.try_send(news);
+                }
+            }
+            LockUpdate::Changed(change) => self.report_change(change, clients.watchers),
+        }
     }
 
     /// Records a change of a lock's holder. If a client watches, also publishes and logs it.
@@ -151,17 +149,12 @@ impl Locks {
 
     fn change_watchers(&self, change: impl FnOnce(&mut Watchers), now: Time) {
         let watchers = &mut self.state().watchers;
-        watchers.change(change, &WATCH, (&self.handle, now));
+        watchers.change(change, WATCH, (&self.handle, now));
     }
 
     /// The holder of one lock, or of all locks.
     pub(crate) async fn list(&self, name: Option<Name>) -> Result<Vec<LockInfo>, CommandError> {
-        let start = move |node: &mut Node, now| Ok(node.list_locks(name, now));
-        let answer = self.ask(start, |locks| &mut locks.operations).await?;
-        let LockAnswer::Locks(locks) = answer else {
-            unreachable!("the core answers a list request with locks")
-        };
-        Ok(locks)
+        Ok(self.operate(LockOperation::List(name)).await?.into_locks())
     }
 
     /// Sets the value that the holder with this token publishes.
@@ -171,23 +164,25 @@ impl Locks {
         token: Token,
         value: String,
     ) -> Result<(), CommandError> {
-        let start = move |node: &mut Node, now| node.publish_lock(name, token, value, now);
-        self.ask(start, |locks| &mut locks.operations)
-            .await
-            .map(drop)
+        let publish = LockOperation::Publish { name, token, value };
+        self.operate(publish).await.map(drop)
     }
 
     /// Records that a holder has read its last line, so that its lease may be renewed.
     pub(crate) fn note_read(&self, id: LockId) {
-        self.handle.change(|node| node.note_lock_read(id));
+        let now = self.handle.clock().now();
+        self.handle
+            .change(|node| node.request_lock(LockRequest::NoteRead(id), now));
         self.tenures().note_read(id);
     }
 
     /// Records whether a waiter has stopped reading, so that it is passed over meanwhile.
     pub(crate) fn set_waiter_stalled(&self, id: LockId, is_stalled: bool) {
+        let now = self.handle.clock().now();
         self.handle
-            .change(|node| node.set_waiter_stalled(id, is_stalled));
-        self.handle.change_soon(Node::report_waiters);
+            .change(|node| node.request_lock(LockRequest::SetStalled(id, is_stalled), now));
+        self.handle
+            .change_soon(|node, now| node.request_lock(LockRequest::ReportWaiters, now));
     }
 
     /// Records that a local holder has stopped for lack of a renewal, unless its end is known.
@@ -202,26 +197,14 @@ impl Locks {
 
     /// The first waiters of a lock.
     pub(crate) async fn succession(&self, name: Name) -> Result<LockSuccession, CommandError> {
-        let start = move |node: &mut Node, now| Ok(node.list_waiters(name, now));
-        self.ask(start, |locks| &mut locks.successions).await
-    }
-
-    /// Runs [`Node::propose_failover`], and waits for its answer.
-    pub(crate) async fn deferral(
-        &self,
-        propose: impl FnOnce(&mut Node, Time) -> LockTicket + 'static,
-    ) -> Result<Option<Deferral>, CommandError> {
-        self.ask(
-            |node, now| Ok(propose(node, now)),
-            |locks| &mut locks.deferrals,
-        )
-        .await
+        let answer = self.operate(LockOperation::ListWaiters(name)).await?;
+        Ok(answer.into_succession())
     }
 
     /// A lock's last pause, move, revocation and run.
     pub(crate) async fn entries(&self, name: Name) -> Result<Vec<LockEntry>, CommandError> {
-        let start = move |node: &mut Node, now| Ok(node.list_lock_entries(name, now));
-        self.ask(start, |locks| &mut locks.entries).await
+        let answer = self.operate(LockOperation::ListEntries(name)).await?;
+        Ok(answer.into_entries())
     }
 
     /// Decides whether a cron job starts. `due` is a reading of `CLOCK_BOOTTIME`, so that no delay
@@ -233,38 +216,41 @@ impl Locks {
         due: Option<Duration>,
         user: Option<String>,
     ) -> Result<RunDecision, CommandError> {
-        let clock = self.handle.clock().clone();
-        let start = move |node: &mut Node, now| {
+        let (clock, (name, token)) = (self.handle.clock().clone(), held);
+        let run = move |now| {
             let age = due.map(|due| clock.boot_time(now).saturating_sub(due));
-            Ok(node.begin_run(held, min_hold, age, user, now))
+            LockOperation::BeginRun {
+                name,
+                token,
+                min_hold,
+                age,
+                user,
+            }
         };
-        self.ask(start, |locks| &mut locks.runs).await
+        Ok(self.ask(run).await?.into_run_decision())
     }
 
-    async fn ask<T: 'static>(
+    /// Sends an operation to the coordinator, and waits for the answer.
+    pub(crate) async fn operate(
         &self,
-        start: impl FnOnce(&mut Node, Time) -> Result<LockTicket, LockError> + 'static,
-        pending: fn(&mut Clients) -> &mut Pending<T>,
-    ) -> Result<T, CommandError> {
+        operation: LockOperation,
+    ) -> Result<LockAnswer, CommandError> {
+        self.ask(move |_| operation).await
+    }
+
+    /// `operation` gets the time at which the loop starts it.
+    async fn ask(
+        &self,
+        operation: impl FnOnce(Time) -> LockOperation + 'static,
+    ) -> Result<LockAnswer, CommandError> {
         let state = Rc::clone(&self.state);
         let ask = move |handle: &Handle, reply, now| {
             handle.check_running()?;
-            let ticket = handle.change(|node| start(node, now))?;
-            pending(&mut state.borrow_mut()).insert(ticket, reply);
+            let ticket = handle.change(|node| node.operate_on_lock(operation(now), now))?;
+            state.borrow_mut().operations.insert(ticket, reply);
             Ok(())
         };
         self.handle.start_in_loop(ask).await
-    }
-
-    /// Starts an operation that has no result, and waits until it is done.
-    pub(crate) async fn operate(
-        &self,
-        start: impl FnOnce(&mut Node, Time) -> LockTicket + 'static,
-    ) -> Result<(), CommandError> {
-        let start = |node: &mut Node, now| Ok(start(node, now));
-        self.ask(start, |locks| &mut locks.operations)
-            .await
-            .map(drop)
     }
 
     /// Requests a lock. With a resumption, it stays held while the agent restarts.
@@ -288,24 +274,26 @@ impl Locks {
         let name = lock.name.clone();
         let resumes_until = resumption.as_ref().and_then(Resumption::until);
         let age = resumes_until.map(|_| self.tenures().inherited_age(&name, now));
-        let id = self.handle.change(|node| match resumption {
-            None => node.lock_with(lock, options, None, now),
+        let resumption = match resumption {
+            None => LockResumption::Never,
             Some(Resumption::Later) => {
                 let mut nonce = [0; 8];
-                // Without a secret the client knows that it cannot resume.
-                let filled = crate::agent::fill_random(&mut nonce).ok();
-                node.lock_with(
-                    lock,
-                    options,
-                    filled.map(|()| u64::from_le_bytes(nonce)),
-                    now,
-                )
+                match crate::agent::fill_random(&mut nonce) {
+                    Ok(()) => LockResumption::Later {
+                        nonce: u64::from_le_bytes(nonce),
+                    },
+                    // Without a secret the client knows that it cannot resume.
+                    Err(_) => LockResumption::Never,
+                }
             }
             Some(Resumption::Now { secret, until }) => {
                 let secret = secret.with_age(age.unwrap_or_default());
-                node.resume_lock_with(lock, options, (secret, until), now)
+                LockResumption::Now { secret, until }
             }
-        });
+        };
+        let id = self
+            .handle
+            .change(|node| node.lock(lock, options, resumption, now));
         let id = id.map_err(CommandError::Lock)?;
         let locking = self.follow(id, name);
         if let Some(until) = resumes_until {
@@ -321,21 +309,8 @@ impl Locks {
         let _trigger = self.handle.on_drop(move |handle, now| {
             locks.state().requests.remove(&id);
             locks.tenures().close(id, now);
-            handle.change(|node| node.unlock(id, now));
+            handle.change(|node| node.request_lock(LockRequest::Release(id), now));
         });
         Locking { _trigger, id, news }
-    }
-}
-
-/// Passes one kind of answer to the clients that wait for it.
-fn answer_all<T>(
-    pending: &mut Pending<T>,
-    poll: impl Fn(&mut Node) -> Option<(LockTicket, Result<T, LockError>)>,
-    handle: &Handle,
-) {
-    while let Some((ticket, result)) = handle.change(&poll) {
-        if let Some(reply) = pending.remove(&ticket) {
-            reply.send(result.map_err(CommandError::Lock));
-        }
     }
 }

@@ -11,7 +11,6 @@ mod control;
 mod history;
 mod latency;
 mod ledgers;
-mod lock_ledgers;
 mod locks;
 mod member_states;
 mod rejoining;
@@ -37,14 +36,13 @@ pub(crate) use cluster::{Cluster, KeyCommand, KeySettings, ViewRequest};
 pub(crate) use control::{Control, ReloadError, ReloadReply};
 pub(crate) use history::{DismissError, HistoryKeeper, RunOf};
 pub(crate) use latency::{Latency, Selection};
-pub(crate) use ledgers::{LedgerCommand, Ledgers};
-pub(crate) use lock_ledgers::LockLedgers;
+pub(crate) use ledgers::Ledgers;
 pub(crate) use locks::{Locking, Locks};
 pub(crate) use member_states::MemberStates;
 pub(crate) use rejoining::Rejoining;
 pub(crate) use resumption::Resumption;
 pub(crate) use services::{
-    Drain, SavedServices, ServiceFailure, Services, Serving, Write, WriteError, WriteRequest,
+    SavedServices, ServiceFailure, Services, Serving, Write, WriteError, WriteRequest,
     address_candidates, is_local, local_or_loopback,
 };
 pub(crate) use shards::{ShardFailure, Shards, Worker};
@@ -64,7 +62,6 @@ pub(crate) struct Features {
     pub(crate) history: HistoryKeeper,
     pub(crate) latency: Latency,
     pub(crate) ledgers: Ledgers,
-    pub(crate) lock_ledgers: LockLedgers,
     pub(crate) locks: Locks,
     pub(crate) member_states: Rc<MemberStates>,
     pub(crate) rejoining: Rejoining,
@@ -100,7 +97,6 @@ impl Features {
             history: HistoryKeeper::new(handle(), recorder(), sources, Rc::clone(&large_work)),
             latency: Latency::new(handle()),
             ledgers: Ledgers::new(handle()),
-            lock_ledgers: LockLedgers::new(handle()),
             rejoining: Rejoining::new(handle()),
             rules,
             large_work,
@@ -119,8 +115,8 @@ impl Features {
         self.history.deliver();
         self.services.deliver();
         self.apps.deliver();
-        self.locks.deliver();
-        self.lock_ledgers.deliver();
+        self.locks
+            .deliver(|entry| self.history.record_lock_entry(entry));
         self.shards.deliver();
         self.calls.deliver();
         self.ledgers.deliver();

@@ -5,8 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use muster_swim::{
-    Failure, Name, NewWorker, Node, ShardAnswer, ShardCause, ShardError, ShardQuery, ShardTicket,
-    Time, Token, WorkerId, WorkerSecret, WorkerUpdate,
+    Failure, Name, NewWorker, Node, ShardAnswer, ShardCause, ShardChange, ShardDetail, ShardError,
+    ShardOutput, ShardQuery, ShardRequest, ShardTicket, Time, Token, WorkerId, WorkerSecret,
+    WorkerStart, WorkerUpdate,
 };
 use smol::channel::{Receiver, Sender, unbounded};
 
@@ -25,10 +26,7 @@ use crate::shapes;
 /// The most tokens in the record of a loss.
 const TOKENS: usize = 64;
 
-const WATCH: Watch = Watch {
-    enable: Node::watch_shards,
-    pace: Node::pace_shard_watch,
-};
+const WATCH: Watch = |node, pause, now| _ = node.request_shards(ShardRequest::Watch(pause), now);
 
 /// Why a request about shards failed.
 #[derive(Debug, thiserror::Error)]
@@ -142,56 +140,65 @@ impl Shards {
     }
 
     pub(super) fn deliver(&self) {
-        let (handle, mut clients) = (&self.handle, self.state());
-        while let Some((id, update)) = handle.change(Node::poll_worker) {
-            if let WorkerUpdate::Lost(cause) = update {
-                handle.read(|node| {
-                    if let Some((group, worker)) = node.worker_names(id) {
-                        report::shards_lost(group, worker, cause);
+        while let Some(output) = self.handle.change(Node::poll_shards) {
+            match output {
+                ShardOutput::Update(id, update) => self.notify(id, update),
+                ShardOutput::Answer(ticket, answer) => {
+                    if let Some(reply) = self.state().queries.remove(&ticket) {
+                        reply.send(Ok(answer.map_err(ShardFailure::Shard)));
                     }
-                });
-            }
-            if let Some(client) = clients.workers.get_mut(&id) {
-                client.sent += 1;
-                if let WorkerUpdate::Held {
-                    acquired,
-                    until,
-                    lease,
-                    ..
-                } = &update
-                {
-                    let deadline = Deadline::renewed(*until, *lease, handle, &self.recorder);
-                    match client
-                        .deadlines
-                        .as_mut()
-                        .filter(|_| !client.owned.is_empty())
-                    {
-                        Some(deadlines) => deadlines.offered = Some(deadline),
-                        None => client.deadlines = Some(Deadlines::new(deadline)),
-                    }
-                    client.owned.extend(acquired.iter().copied());
-                } else if let WorkerUpdate::Lost(cause) = update {
-                    client.end(cause, self);
-                } else if update == WorkerUpdate::Left {
-                    client.end(ShardCause::Left, self);
                 }
-                let _ = client.updates.try_send(update);
+                ShardOutput::Changed(change) => self.report_change(change),
             }
         }
-        while let Some((ticket, answer)) = handle.change(Node::poll_shard_answer) {
-            if let Some(reply) = clients.queries.remove(&ticket) {
-                reply.send(Ok(answer.map_err(ShardFailure::Shard)));
-            }
+    }
+
+    fn notify(&self, id: WorkerId, update: WorkerUpdate) {
+        let (handle, mut clients) = (&self.handle, self.state());
+        if let WorkerUpdate::Lost(cause) = update {
+            handle.read(|node| {
+                if let Some((group, worker)) = node.shards().worker_names(id) {
+                    report::shards_lost(group, worker, cause);
+                }
+            });
         }
-        while let Some(change) = handle.change(Node::poll_shard_change) {
-            super::tenures::record_expired_shards(&change, handle, &self.recorder);
-            let event = handle.read(|node| shapes::shard_event(change, node, handle.clock()));
-            let mut record = history::from_event(&event.event);
-            (record.group, record.shards) = (Some(event.group.clone()), event.shards.clone());
-            self.recorder().add(&record);
-            if clients.watchers.clients > 0 {
-                handle.log().borrow_mut().publish_shards(event);
+        if let Some(client) = clients.workers.get_mut(&id) {
+            client.sent += 1;
+            if let WorkerUpdate::Held {
+                acquired,
+                until,
+                lease,
+                ..
+            } = &update
+            {
+                let deadline = Deadline::renewed(*until, *lease, handle, &self.recorder);
+                match client
+                    .deadlines
+                    .as_mut()
+                    .filter(|_| !client.owned.is_empty())
+                {
+                    Some(deadlines) => deadlines.offered = Some(deadline),
+                    None => client.deadlines = Some(Deadlines::new(deadline)),
+                }
+                client.owned.extend(acquired.iter().copied());
+            } else if let WorkerUpdate::Lost(cause) = update {
+                client.end(cause, self);
+            } else if update == WorkerUpdate::Left {
+                client.end(ShardCause::Left, self);
             }
+            let _ = client.updates.try_send(update);
+        }
+    }
+
+    fn report_change(&self, change: ShardChange) {
+        let handle = &self.handle;
+        super::tenures::record_expired_shards(&change, handle, &self.recorder);
+        let event = handle.read(|node| shapes::shard_event(change, node, handle.clock()));
+        let mut record = history::from_event(&event.event);
+        (record.group, record.shards) = (Some(event.group.clone()), event.shards.clone());
+        self.recorder().add(&record);
+        if self.state().watchers.clients > 0 {
+            handle.log().borrow_mut().publish_shards(event);
         }
     }
 
@@ -207,16 +214,22 @@ impl Shards {
             shards.handle.check_running()?;
             let resumes_until = resumption.as_ref().and_then(Resumption::until);
             let id = match resumption {
-                Some(Resumption::Now { secret, until }) => shards
-                    .handle
-                    .change(|node| node.resume_worker(new, (&secret, until), &owned, now)),
+                Some(Resumption::Now { secret, until }) => shards.handle.change(|node| {
+                    let start = WorkerStart::Resumed {
+                        secret: &secret,
+                        until,
+                        owned: &owned,
+                    };
+                    node.join_group(new, start, now)
+                }),
                 Some(Resumption::Later) | None => {
                     let mut nonce = [0; 8];
                     crate::agent::fill_random(&mut nonce)
                         .map_err(|error| ShardFailure::Random(error.to_string()))?;
-                    shards
-                        .handle
-                        .change(|node| node.join_group(new, u64::from_le_bytes(nonce), now))
+                    shards.handle.change(|node| {
+                        let nonce = u64::from_le_bytes(nonce);
+                        node.join_group(new, WorkerStart::New { nonce }, now)
+                    })
                 }
             };
             Ok(shards.register_worker(id?, owned, resumes_until))
@@ -232,7 +245,7 @@ impl Shards {
     ) -> Worker {
         let (sender, updates) = unbounded();
         let (group, name) = self.handle.read(|node| {
-            let names = node.worker_names(id);
+            let names = node.shards().worker_names(id);
             names.map_or_else(Default::default, |of| (of.0.to_string(), of.1.to_string()))
         });
         let deadline = resumes_until.and_then(|until| {
@@ -263,7 +276,7 @@ impl Shards {
                     };
                     client.end(cause, &shards);
                 }
-                handle.change(|node| node.close_worker(id, now));
+                _ = handle.change(|node| node.request_shards(ShardRequest::Close(id), now));
             }),
             id,
             name,
@@ -281,7 +294,7 @@ impl Shards {
                 if let Some(deadlines) = &mut client.deadlines {
                     deadlines.note_read();
                 }
-                handle.change(|node| node.note_worker_read(id, now));
+                _ = handle.change(|node| node.request_shards(ShardRequest::NoteRead(id), now));
             }
         });
     }
@@ -297,7 +310,7 @@ impl Shards {
             shards.check_group(&group, id)?;
             shards
                 .handle
-                .change(|node| node.release_shards(id, &released, now))?;
+                .change(|node| node.request_shards(ShardRequest::Release(id, &released), now))?;
             shards.note_released(id, &released);
             Ok(())
         })
@@ -318,7 +331,7 @@ impl Shards {
             let numbers = failed.iter().map(|(shard, ..)| *shard).collect();
             shards
                 .handle
-                .change(|node| node.fail_shards(id, failed, now))?;
+                .change(|node| node.request_shards(ShardRequest::Fail(id, failed), now))?;
             shards.note_released(id, &released);
             if let Some((shard, _, failure)) = first {
                 let me = shards.handle.read(|node| node.identity().name);
@@ -372,16 +385,19 @@ impl Shards {
     pub(crate) async fn leave_group(&self, group: Name, id: WorkerId) -> Result<()> {
         self.run_job(move |shards, now| {
             shards.check_group(&group, id)?;
-            Ok(shards.handle.change(|node| node.leave_group(id, now))?)
+            Ok(shards
+                .handle
+                .change(|node| node.request_shards(ShardRequest::Leave(id), now))?)
         })
         .await
     }
 
     fn check_group(&self, group: &Name, id: WorkerId) -> Result<()> {
-        match self
-            .handle
-            .read(|node| node.worker_names(id).is_some_and(|(of, _)| of == group))
-        {
+        match self.handle.read(|node| {
+            node.shards()
+                .worker_names(id)
+                .is_some_and(|(of, _)| of == group)
+        }) {
             true => Ok(()),
             false => Err(ShardError::NoSuchWorker.into()),
         }
@@ -389,24 +405,19 @@ impl Shards {
 
     /// Sends a query to the coordinator, and waits for the answer.
     pub(crate) async fn query(&self, query: ShardQuery) -> Result<ShardAnswer> {
-        self.ask_coordinator(|node, now| node.query_shards(query, now))
-            .await
+        self.ask_coordinator(query, ShardDetail::Owners).await
     }
 
     /// The same, including which shards are failing.
     pub(crate) async fn inspect(&self, query: ShardQuery) -> Result<ShardAnswer> {
-        self.ask_coordinator(|node, now| node.inspect_shards(query, now))
-            .await
+        self.ask_coordinator(query, ShardDetail::Failures).await
     }
 
-    async fn ask_coordinator(
-        &self,
-        ask: impl FnOnce(&mut Node, Time) -> ShardTicket + 'static,
-    ) -> Result<ShardAnswer> {
+    async fn ask_coordinator(&self, query: ShardQuery, detail: ShardDetail) -> Result<ShardAnswer> {
         let state = Rc::clone(&self.state);
         let start = move |handle: &Handle, reply, now| {
             handle.check_running()?;
-            let ticket = handle.change(|node| ask(node, now));
+            let ticket = handle.change(|node| node.query_shards(query, detail, now));
             state.borrow_mut().queries.insert(ticket, reply);
             Ok(())
         };
@@ -434,7 +445,7 @@ impl Shards {
 
     fn change_watchers(&self, change: impl FnOnce(&mut Watchers), now: Time) {
         let watchers = &mut self.state().watchers;
-        watchers.change(change, &WATCH, (&self.handle, now));
+        watchers.change(change, WATCH, (&self.handle, now));
     }
 
     async fn run_job<T: 'static>(

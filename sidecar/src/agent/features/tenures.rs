@@ -253,7 +253,7 @@ impl Tenures {
     /// The initial state of the watch is not reported as changes.
     pub(super) fn follow_watch(&mut self) {
         self.handle.read(|node| {
-            let held = node.watched_locks();
+            let held = node.locks().watched();
             if std::mem::replace(&mut self.is_watching, held.is_some()) != self.is_watching {
                 let holder = |held: LockChange| (held.name.clone(), Holder::of(&held, node));
                 self.holders = held.into_iter().flatten().map(holder).collect();
@@ -313,7 +313,7 @@ impl Holder {
         let Tenures {
             handle, recorder, ..
         } = tenures;
-        handle.read(|node| match node.lock_cause(name, self.token) {
+        handle.read(|node| match node.locks().cause(name, self.token) {
             // An operator has ended it, and its program has taken long to stop.
             _ if has_retired(&self.member, node, recorder) => false,
             Some(cause) => cause == LostCause::NotRenewed,
@@ -363,7 +363,7 @@ pub(super) fn record_expired_shards(
     let is_untold = handle.read(|node| {
         let is_gone =
             |of: MemberInfo| is_absent(&of) || recorder.borrow_mut().has_restarted(member, now);
-        node.has_shard_expired(change)
+        node.shards().has_expired(change)
             && !has_retired(member, node, recorder)
             && node.member(member.as_str()).is_some_and(is_gone)
     });

@@ -16,11 +16,8 @@ pub(crate) struct Watching {
     pub(super) _trigger: Trigger,
 }
 
-/// The methods of the node that control one kind of watch.
-pub(super) struct Watch {
-    pub(super) enable: fn(&mut Node, bool, Time),
-    pub(super) pace: fn(&mut Node, Duration),
-}
+/// Gives one kind of watch its pause, or stops it.
+pub(super) type Watch = fn(&mut Node, Option<Duration>, Time);
 
 #[derive(Clone, Copy, Default)]
 pub(super) struct Watchers {
@@ -32,15 +29,15 @@ impl Watchers {
     pub(super) fn change(
         &mut self,
         change: impl FnOnce(&mut Watchers),
-        watch: &Watch,
+        watch: Watch,
         (handle, now): (&Handle, Time),
     ) {
         change(self);
-        let has_clients = self.clients > 0;
-        handle.change(|node| {
-            let interval = (!has_clients).then_some(HISTORY_INTERVAL);
-            (watch.pace)(node, interval.unwrap_or_default());
-            (watch.enable)(node, has_clients || self.has_history, now);
-        });
+        let pause = if self.clients > 0 {
+            Some(Duration::ZERO)
+        } else {
+            self.has_history.then_some(HISTORY_INTERVAL)
+        };
+        handle.change(|node| watch(node, pause, now));
     }
 }

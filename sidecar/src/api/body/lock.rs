@@ -113,7 +113,7 @@ impl LockBody {
             .read(|node| shapes::annotate_lock_line(&mut update, news, node, now));
         let client_clock = self.stream.client_clock();
         update.until = update.until.map(|until| client_clock.convert(until));
-        let secret = self.handle.read(|node| node.lock_secret(id));
+        let secret = self.handle.read(|node| node.locks().secret(id));
         update.secret = secret.filter(|_| update.until.is_some()).map(|secret| {
             self.stream
                 .sign(&secret.to_string(), BTreeSet::new(), self.handle.clock())

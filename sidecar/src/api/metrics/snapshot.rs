@@ -152,8 +152,8 @@ impl Snapshot {
                 .iter()
                 .filter(|(_, app)| App::is_up(app))
                 .count(),
-            is_draining: node.is_draining(),
-            shards: node.shard_stats(),
+            is_draining: node.services().is_draining(),
+            shards: node.shards().stats(),
             problems: Vec::new(),
             catalog: Arc::new(SharedCatalog::new(0)),
             seeds: node.seeds().len(),

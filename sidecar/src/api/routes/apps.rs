@@ -86,7 +86,7 @@ impl Handler {
         };
         let history = self
             .handle
-            .read(|node| node.ledger_history(serving.attached.app()));
+            .read(|node| node.ledgers().history(serving.attached.app()));
         let (keep_alive, stopping) = (self.keep_alive, self.stopping.clone());
         let body = AttachedBody::new(
             &self.features,

@@ -3,11 +3,12 @@
 use hyper::body::Bytes;
 use hyper::header::{CACHE_CONTROL, HeaderMap, HeaderName, HeaderValue};
 use hyper::{Response, StatusCode};
-use muster_swim::{Attachment, Instance, LedgerAnswer, LedgerInfo, LedgerPick, NewLedger, limits};
+use muster_swim::{
+    Attachment, Instance, LedgerAnswer, LedgerInfo, LedgerPick, LedgerRequest, NewLedger, limits,
+};
 
 use super::handler::{Handler, RequestBody, Result, empty, json, unknown_parameter, whole};
 use crate::access::RightKind;
-use crate::agent::LedgerCommand;
 use crate::api::body::ResponseBody;
 use crate::api::error::{ApiError, Kind};
 use crate::api::listener::Caller;
@@ -65,15 +66,7 @@ impl Handler {
             self.confirm_own_app(caller, of)?;
         }
         let _claim = self.claim_write(caller, &ledger)?;
-        let written = match app {
-            Some(app) => self
-                .features
-                .ledgers
-                .write_for_app(app, ledger)
-                .await
-                .map_err(ApiError::from),
-            None => self.ask_ledgers(LedgerCommand::Write(ledger)).await,
-        };
+        let written = self.ask_ledgers(LedgerRequest::Write { ledger, app }).await;
         let explain = |error: ApiError| match error.is(Kind::Closed) {
             true => self.why_closed(of, app).unwrap_or(error),
             false => error,
@@ -92,7 +85,10 @@ impl Handler {
                     copies: copies as u64,
                 },
             ),
-            LedgerAnswer::Found { .. } | LedgerAnswer::Read { .. } | LedgerAnswer::Dropped => {
+            LedgerAnswer::Found { .. }
+            | LedgerAnswer::Read { .. }
+            | LedgerAnswer::Dropped
+            | LedgerAnswer::OfLock(_) => {
                 unreachable!("a write returns `Written`")
             }
         }
@@ -120,7 +116,7 @@ impl Handler {
         let is_granted = |ledger: &&LedgerInfo| {
             self.has_right(caller, RightKind::Ledger, ledger.id.name.as_str())
         };
-        match self.ask_ledgers(LedgerCommand::List).await? {
+        match self.ask_ledgers(LedgerRequest::List).await? {
             LedgerAnswer::Found { ledgers, silent } => json(
                 StatusCode::OK,
                 &LeftLedgers {
@@ -128,7 +124,10 @@ impl Handler {
                     silent: silent.iter().map(ToString::to_string).collect(),
                 },
             ),
-            LedgerAnswer::Written { .. } | LedgerAnswer::Read { .. } | LedgerAnswer::Dropped => {
+            LedgerAnswer::Written { .. }
+            | LedgerAnswer::Read { .. }
+            | LedgerAnswer::Dropped
+            | LedgerAnswer::OfLock(_) => {
                 unreachable!("a list command returns `Found`")
             }
         }
@@ -142,7 +141,7 @@ impl Handler {
         query: &[(String, String)],
     ) -> Result<Response<ResponseBody>> {
         let pick = pick(member, of, query)?;
-        match self.ask_ledgers(LedgerCommand::Read(pick)).await? {
+        match self.ask_ledgers(LedgerRequest::Read(pick)).await? {
             LedgerAnswer::Read { id, version, body } => {
                 let mut response = whole(
                     StatusCode::OK,
@@ -156,7 +155,10 @@ impl Handler {
                 headers.insert(ATTACHMENT, id.attachment.0.into());
                 Ok(response)
             }
-            LedgerAnswer::Written { .. } | LedgerAnswer::Found { .. } | LedgerAnswer::Dropped => {
+            LedgerAnswer::Written { .. }
+            | LedgerAnswer::Found { .. }
+            | LedgerAnswer::Dropped
+            | LedgerAnswer::OfLock(_) => {
                 unreachable!("a read returns `Read`")
             }
         }
@@ -170,12 +172,12 @@ impl Handler {
         query: &[(String, String)],
     ) -> Result<Response<ResponseBody>> {
         let pick = pick(member, of, query)?;
-        self.ask_ledgers(LedgerCommand::Drop(pick)).await?;
+        self.ask_ledgers(LedgerRequest::Drop(pick)).await?;
         Ok(empty(StatusCode::NO_CONTENT))
     }
 
-    pub(super) async fn ask_ledgers(&self, command: LedgerCommand) -> Result<LedgerAnswer> {
-        Ok(self.features.ledgers.execute(command).await?)
+    pub(super) async fn ask_ledgers(&self, request: LedgerRequest) -> Result<LedgerAnswer> {
+        Ok(self.features.ledgers.execute(request).await?)
     }
 }
 

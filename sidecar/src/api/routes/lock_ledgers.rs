@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use hyper::header::{CACHE_CONTROL, HeaderValue};
 use hyper::{Method, Response, StatusCode};
-use muster_swim::{LockLedgerRequest, Time, Token, limits};
+use muster_swim::{LedgerRequest, LockLedgerRequest, Time, Token, limits};
 use smol::Timer;
 
 use super::handler::{Handler, RequestBody, Result, empty, unknown_parameter, whole};
@@ -40,11 +40,12 @@ impl Handler {
         };
         let is_read = matches!(request, LockLedgerRequest::Read);
         self.await_resumed_holder(token).await;
-        let contents = self
-            .features
-            .lock_ledgers
-            .execute(lock, token, request)
-            .await??;
+        let request = LedgerRequest::OfLock {
+            lock,
+            token,
+            request,
+        };
+        let contents = self.ask_ledgers(request).await?.into_body();
         if !is_read {
             return Ok(empty(StatusCode::NO_CONTENT));
         }

@@ -5,7 +5,8 @@ use std::time::Duration;
 use hyper::http::request::Parts;
 use hyper::{Response, StatusCode};
 use muster_swim::{
-    LockError, LockInfo, LockOptions, LockSteering, LockUpdate, NewLock, Node, Target, limits,
+    LockError, LockInfo, LockOperation, LockOptions, LockSteering, LockUpdate, NewLock, Target,
+    limits,
 };
 use smol::future::zip;
 
@@ -82,7 +83,8 @@ impl Handler {
         let stream = LeaseStream::open(request, start).await?;
         if let Some(LockUpdate::Refused { error, .. }) = stream.first() {
             let is_unsure = matches!(error, LockError::Unsure(_));
-            return Err(if is_unsure && self.handle.read(Node::is_draining_locks) {
+            let is_draining = self.handle.read(|node| node.locks().is_draining());
+            return Err(if is_unsure && is_draining {
                 ApiError::new(drained, shapes::DRAINED)
             } else if is_unsure && is_ineligible {
                 ApiError::new(Kind::LockHeld, shapes::INELIGIBLE)
@@ -101,7 +103,7 @@ impl Handler {
     pub(super) async fn locks(&self) -> Result<Response<ResponseBody>> {
         let mut locks = self.list_with_pauses(None).await?;
         let clock = self.handle.clock();
-        for (name, _) in self.handle.read(|node| node.paused_locks(clock.now())) {
+        for (name, _) in self.handle.read(|node| node.locks().paused(clock.now())) {
             if let Err(at) = locks.binary_search_by(|lock| lock.name.cmp(&name)) {
                 let (value, past, known_for) = Default::default();
                 locks.insert(
@@ -122,9 +124,9 @@ impl Handler {
     }
 
     async fn list_with_pauses(&self, name: Option<muster_swim::Name>) -> Result<Vec<LockInfo>> {
-        let pauses = self.features.locks.operate(Node::fetch_pauses);
+        let pauses = self.features.locks.operate(LockOperation::FetchPauses);
         let (locks, pauses) = zip(self.list_locks(name), pauses).await;
-        locks.and_then(|locks| Ok(pauses.map(|()| locks)?))
+        locks.and_then(|locks| Ok(pauses.map(|_| locks)?))
     }
 
     /// Resolves the call target `@lock.NAME`.

@@ -5,8 +5,8 @@
 
 use hyper::Method;
 use muster_swim::{
-    AppError, Attachment, LedgerAnswer, LedgerId, LedgerPick, LockError, LockLedgerError,
-    NewLedger, OfferError, OfferId, Token,
+    AppError, Attachment, LedgerAnswer, LedgerError, LedgerId, LedgerPick, LedgerRequest,
+    LockError, NewLedger, OfferError, OfferId, Token,
 };
 
 use super::handler::{Handler, Result};
@@ -18,7 +18,7 @@ use super::shards::required_session;
 use super::succession::failover_parameters;
 use super::table::Endpoint;
 use crate::access::{Class, Peer};
-use crate::agent::{CommandError, LedgerCommand};
+use crate::agent::CommandError;
 use crate::api::error::{ApiError, Kind};
 use crate::api::listener::Caller;
 use crate::api::request::query::name;
@@ -151,7 +151,7 @@ impl Handler {
         };
         match self
             .handle
-            .read(|node| node.call_consumer(offer))
+            .read(|node| node.calls().consumer(offer))
             .map(Holding::Consumer)
         {
             Some(consumer) if self.sessions.is_held_by(&consumer, peer.uid) => Ok(()),
@@ -206,7 +206,9 @@ impl Handler {
     async fn require_own_lock_ledger(&self, peer: &Peer, lock: &str, token: Token) -> Result<()> {
         self.await_resumed_holder(token).await;
         match self.require_own_lock(peer, lock, token).await {
-            Err(error) if error.is(Kind::StaleToken) => Err(LockLedgerError::NotHolder.into()),
+            Err(error) if error.is(Kind::StaleToken) => {
+                Err(CommandError::Ledger(LedgerError::NotHolder).into())
+            }
             // The coordinator may have confirmed a resumed lock meanwhile.
             Err(_) if self.sessions.is_held_by(&Holding::Lock(token), peer.uid) => Ok(()),
             result => result,
@@ -238,7 +240,7 @@ impl Handler {
                 && pick.attachment.is_none_or(|it| it == id.attachment)
         };
         let is_orphaned = async || -> Result<bool> {
-            let listed = self.ask_ledgers(LedgerCommand::List).await?;
+            let listed = self.ask_ledgers(LedgerRequest::List).await?;
             Ok(matches!(listed, LedgerAnswer::Found { ledgers, .. }
                 if ledgers.iter().any(|ledger| is_picked(&ledger.id))))
         };
@@ -256,7 +258,7 @@ impl Handler {
             return Ok(());
         }
         // Like a deletion, this fails if there is no such ledger, and waits while it is reserved.
-        self.ask_ledgers(LedgerCommand::Read(pick.clone())).await?;
+        self.ask_ledgers(LedgerRequest::Read(pick.clone())).await?;
         let what = format!("the ledger {:?}, whose writer is alive,", pick.name);
         is_orphaned()
             .await?

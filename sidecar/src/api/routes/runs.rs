@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use hyper::{HeaderMap, Response, StatusCode};
 use muster_client::shapes::MissedRun;
-use muster_swim::{LockError, Node, RunOutcome, Token};
+use muster_swim::{LockError, LockOperation, RunOutcome, Token};
 
 use super::handler::{Handler, RequestBody, Result, empty, json, unknown_parameter};
 use super::leases::required_token;
@@ -61,8 +61,12 @@ impl Handler {
         of: &str,
         query: &[(String, String)],
     ) -> Result<Response<ResponseBody>> {
-        let (held, outcome) = ((name("lock name", of)?, run_token(query)?), outcome(query)?);
-        let end = move |node: &mut Node, now| node.end_run(held, outcome, now);
+        let (name, token, outcome) = (name("lock name", of)?, run_token(query)?, outcome(query)?);
+        let end = LockOperation::EndRun {
+            name,
+            token,
+            outcome,
+        };
         self.features.locks.operate(end).await?;
         Ok(empty(StatusCode::NO_CONTENT))
     }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use hyper::body::Bytes;
 use hyper::{Response, StatusCode};
 use muster_client::shapes::Service;
-use muster_swim::Endpoint;
+use muster_swim::{Drain, Endpoint};
 use serde::Serialize;
 use serde::Serializer;
 use smol::Timer;
@@ -16,7 +16,6 @@ use smol::future::or;
 
 use super::handler::{Handler, Result, empty, unknown_parameter, whole};
 use super::waiting::{duration, switch};
-use crate::agent::Drain;
 use crate::api::body::ResponseBody;
 use crate::api::error::{ApiError, Kind};
 use crate::catalog::{ServiceEntry, Snapshot, endpoint_hash, has_tags};

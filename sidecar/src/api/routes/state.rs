@@ -178,7 +178,11 @@ impl Handler {
         let stream = EventStream::new(self, since, (types, watching), self.keep_alive);
         if is_polled {
             // The head of the response tells the client that it misses nothing from then on.
-            let has_begun = |node: &Node| (!node.is_starting_watch()).then_some(());
+            let has_begun = |node: &Node| {
+                let is_starting =
+                    node.locks().is_starting_watch() || node.shards().is_starting_watch();
+                (!is_starting).then_some(())
+            };
             let late = async { _ = smol::Timer::after(WATCH_START).await };
             smol::future::or(self.handle.until(has_begun), late).await;
         }
@@ -281,8 +285,8 @@ pub(super) fn status(
         seeds: node.seeds().iter().map(shapes::seed).collect(),
         stats: node.stats().clone(),
         fault_tolerance: node.fault_tolerance(clock.now()) as u64,
-        draining: node.is_draining(),
-        draining_locks: node.is_draining_locks(),
+        draining: node.services().is_draining(),
+        draining_locks: node.locks().is_draining(),
         conflict_addr: conflict_addr.map(|addr| addr.to_string()),
         keys_kept_for: awaited.iter().map(ToString::to_string).collect(),
         removed,

@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use hyper::{HeaderMap, Response, StatusCode};
 use muster_client::shapes::Failover;
-use muster_swim::{Deferral, LockError, LockInfo, LockSteering, Name, Node, Token, limits};
+use muster_swim::{
+    Deferral, LockError, LockInfo, LockOperation, LockSteering, Name, Token, limits,
+};
 
 use super::handler::{Handler, RequestBody, Result, empty, json, unknown_parameter};
 use super::leases::{failure, required_token};
@@ -45,7 +47,11 @@ impl Handler {
                 .await?,
         )?;
         self.features.locks.record_failed_holder(token, &failure);
-        let fail = move |node: &mut Node, now| node.fail_lock(name, token, failure, now);
+        let fail = LockOperation::Fail {
+            name,
+            token,
+            failure,
+        };
         self.features.locks.operate(fail).await?;
         Ok(empty(StatusCode::NO_CONTENT))
     }
@@ -120,10 +126,14 @@ impl Handler {
                 .document(headers, body, FAILURE_BYTES, FAILURE_EXAMPLE)
                 .await?,
         )?;
-        let propose =
-            move |node: &mut Node, now| node.propose_failover((name, token), failure, lasted, now);
+        let propose = LockOperation::ProposeFailover {
+            name,
+            token,
+            failure,
+            lasted,
+        };
         let mut failover = Failover::default();
-        if let Some(deferral) = self.features.locks.deferral(propose).await? {
+        if let Some(deferral) = self.features.locks.operate(propose).await?.into_deferral() {
             let (why, left_ms) = match deferral {
                 Deferral::Paused { left_ms } => ("paused", left_ms),
                 Deferral::BackingOff { left_ms } => ("backing-off", left_ms),
@@ -181,8 +191,12 @@ impl Handler {
         steering: LockSteering,
     ) -> std::result::Result<(), CommandError> {
         let user = self.user_of(caller).await;
-        let steer = move |node: &mut Node, now| node.steer_lock(lock, steering, user, now);
-        self.features.locks.operate(steer).await
+        let steer = LockOperation::Steer {
+            name: lock,
+            steering,
+            user,
+        };
+        self.features.locks.operate(steer).await.map(drop)
     }
 
     pub(super) async fn lock_waiters(&self, of: &str) -> Result<Response<ResponseBody>> {

@@ -92,8 +92,9 @@ impl Handler {
             OwnApp::OfHolder(token) => token,
         };
         let id = self.handle.read(|node| {
-            let (_, current) = node.registration(app)?.service.lock()?;
-            node.ledger_history(app)?
+            let (_, current) = node.services().registration(app)?.service.lock()?;
+            node.ledgers()
+                .history(app)?
                 .app_id
                 .filter(|_| current == token)
         });
@@ -102,7 +103,7 @@ impl Handler {
 
     /// The reason why a process with this `id` no longer owns the app's ledger, if there is one.
     pub(super) fn why_closed(&self, app: &str, id: Option<AppId>) -> Option<ApiError> {
-        let history = self.handle.read(|node| node.ledger_history(app));
+        let history = self.handle.read(|node| node.ledgers().history(app));
         if id.is_some() && id != history.as_ref().and_then(|of| of.app_id) {
             return Some(ended(app));
         }

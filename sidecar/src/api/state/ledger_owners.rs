@@ -21,8 +21,9 @@ impl LedgerOwners {
     pub(crate) fn claim(&self, node: &Node, name: &str, user: u32) -> Claim {
         let mut owners = self.0.borrow_mut();
         // Another member may have deleted a ledger, so only the node knows which ones exist.
-        owners
-            .retain(|name, owner| Rc::strong_count(owner) > 1 || node.has_ledger_without_app(name));
+        owners.retain(|name, owner| {
+            Rc::strong_count(owner) > 1 || node.ledgers().has_own_without_app(name)
+        });
         let owner = owners.entry(name.to_owned());
         Claim(Rc::clone(owner.or_insert_with(|| Rc::new(user))))
     }

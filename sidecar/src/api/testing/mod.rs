@@ -14,8 +14,8 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use muster_swim::{
-    Action, Config, Epoch, Identity, Instance, Key, Keyring, LedgerAnswer, Name, Node,
-    PersistentState, Plaintext, State, Stop, StreamEnd, StreamId, Tags, Time, View, VoterKey,
+    Action, Config, Epoch, Identity, Instance, Key, Keyring, LedgerAnswer, LedgerRequest, Name,
+    Node, PersistentState, Plaintext, State, Stop, StreamEnd, StreamId, Tags, Time, View, VoterKey,
 };
 use smol::LocalExecutor;
 use smol::channel::{Receiver, Sender, bounded};
@@ -30,9 +30,7 @@ use crate::access::{Access, Lists, Rules};
 use crate::agent::events::EventLog;
 use crate::agent::resume_key::ResumeKey;
 use crate::agent::testing::StandIn;
-use crate::agent::{
-    CommandError, Features, Handle, JobQueue, KeySettings, LedgerCommand, ViewRequest,
-};
+use crate::agent::{CommandError, Features, Handle, JobQueue, KeySettings, ViewRequest};
 use crate::clock::Clock;
 use crate::shapes::{self, Event};
 
@@ -47,7 +45,7 @@ pub(crate) struct World {
     /// The test answers in place of these members.
     pub(crate) coordinator: Rc<StandIn<ViewRequest, View>>,
     pub(crate) survivors: Rc<StandIn<Vec<Name>, ()>>,
-    pub(crate) ledger_holders: Rc<StandIn<LedgerCommand, LedgerAnswer>>,
+    pub(crate) ledger_holders: Rc<StandIn<LedgerRequest, LedgerAnswer>>,
     /// The result of the next reload. Without one, a reload fails.
     pub(crate) reload: Cell<Option<Reloaded>>,
     pub(crate) path: PathBuf,
@@ -231,7 +229,7 @@ impl World {
         let now = self.handle.clock().now();
         let number = self.net.borrow().peers.len() + 1;
         let mut config = Config::local();
-        config.parts = self.handle.read(|node| node.config().parts.clone());
+        config.parts = self.handle.read(|node| node.settings().parts.clone());
         let peer = node(number, tags, config, PersistentState::never_votes(), now);
         self.net.borrow_mut().peers.push(peer);
         self.call(number, |node, now| {

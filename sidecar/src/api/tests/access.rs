@@ -5,11 +5,11 @@ use std::time::Duration;
 use http_body_util::{BodyExt, Full};
 use hyper::body::Bytes;
 use hyper::{Request, Response};
-use muster_swim::{Config, LedgerAnswer};
+use muster_swim::{Config, LedgerAnswer, LedgerRequest};
 use smol::future::or;
 
 use crate::access::{Access, Lists, Peer, Rules};
-use crate::agent::{CommandError, LedgerCommand};
+use crate::agent::CommandError;
 use crate::api::body::ResponseBody;
 use crate::api::listener::{Caller, ListenerName};
 use crate::api::routes::{Handler, ROUTES};
@@ -140,7 +140,7 @@ fn an_app_is_changed_only_by_its_own_user_or_an_administrator() {
         loop {
             let (command, answer) = world.ledger_holders.next_request().await;
             let (ledgers, silent) = (Vec::new(), Vec::new());
-            let is_list = command == LedgerCommand::List;
+            let is_list = command == LedgerRequest::List;
             let found = is_list.then_some(LedgerAnswer::Found { ledgers, silent });
             let _ = answer.try_send(found.ok_or(CommandError::Stopping));
         }

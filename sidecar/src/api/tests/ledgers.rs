@@ -1,11 +1,12 @@
 //! Ledger routes: how requests become commands, and results become responses.
 
 use muster_swim::{
-    Attachment, Instance, LedgerAnswer, LedgerError, LedgerId, LedgerPick, Name, NewLedger,
+    Attachment, Instance, LedgerAnswer, LedgerError, LedgerId, LedgerPick, LedgerRequest, Name,
+    NewLedger,
 };
 use serde_json::Value;
 
-use crate::agent::{CommandError, LedgerCommand};
+use crate::agent::CommandError;
 use crate::api::testing::World;
 use crate::api::testing::client::{Connection, ask};
 
@@ -39,7 +40,13 @@ fn parameters_and_bodies_reach_the_member_unchanged() {
             instance: Some(Instance(7)),
             attachment: Some(Attachment(2)),
         };
-        assert_eq!(command, LedgerCommand::Write(wanted));
+        assert_eq!(
+            command,
+            LedgerRequest::Write {
+                ledger: wanted,
+                app: None
+            }
+        );
         assert_eq!(reply.json::<Value>()["copies"], 3);
 
         let read = LedgerAnswer::Read {
@@ -56,7 +63,7 @@ fn parameters_and_bodies_reach_the_member_unchanged() {
             instance: Some(Instance(7)),
             attachment: None,
         };
-        assert_eq!(command, LedgerCommand::Read(pick));
+        assert_eq!(command, LedgerRequest::Read(pick));
         assert_eq!(reply.body, body);
         assert_eq!(reply.header("muster-version"), "9");
     });

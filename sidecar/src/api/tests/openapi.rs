@@ -226,7 +226,8 @@ fn try_services() {
             ask(path, "DELETE", target, "", b"").await;
         }
         world.call(0, |node, now| {
-            node.open_catalog(std::time::Duration::ZERO, now)
+            let open = muster_swim::ServiceRequest::OpenCatalog(std::time::Duration::ZERO);
+            node.request_service(open, now).expect("it names no app");
         });
         within("the catalog", async {
             while get(path, "/v1/services/web").await.status != 200 {

@@ -31,7 +31,7 @@ impl Host {
         while self.node.poll_event().is_some() {}
         change(&mut self.node);
         self.catalog.update(|snapshot| {
-            let listing = self.node.service("web");
+            let listing = self.node.services().get("web");
             let vanished = snapshot.set_endpoints("web", None, listing);
             snapshot.keep_lost("web", vanished, &self.node);
         });
@@ -122,5 +122,5 @@ fn a_crash_counts_after_any_number_of_short_lived_services() {
     host.start("a");
     host.end("a", Ending::Lost);
     assert!(host.is_down());
-    assert!(host.node.service("job-0").is_none());
+    assert!(host.node.services().get("job-0").is_none());
 }

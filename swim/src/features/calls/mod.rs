@@ -25,7 +25,7 @@ use callee::Callee;
 use caller::Caller;
 use urgent::Urgent;
 
-pub use crate::base::call_outcome::{CallOutcome, NotDone, OfferId, Unknown};
+pub use crate::base::call_outcome::{Binding, CallOutcome, NotDone, OfferId, Unknown};
 #[cfg(test)]
 pub(crate) use any::LimitedCall;
 pub(crate) use context::{CallContext, Host};
@@ -35,7 +35,7 @@ pub(crate) use context::{CallContext, Host};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct CallId(pub u64);
 
-/// Identifies a consumer of a topic; see the example of [`Node::dismiss`](crate::Node::dismiss).
+/// Identifies a consumer of a topic; see the example of [`Node::attend`](crate::Node::attend).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ConsumerId(pub u64);
 
@@ -59,7 +59,7 @@ pub enum Target {
     /// All members, or all members with this tag.
     All(Option<(String, String)>),
     /// A member, provided that a program on it still holds a lock with this token.
-    /// [`Node::list_locks`](crate::Node::list_locks) returns the holders.
+    /// [`LockOperation::List`](crate::LockOperation::List) returns the holders.
     Holder {
         /// The member on which the holder runs.
         member: Name,

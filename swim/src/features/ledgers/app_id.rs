@@ -10,7 +10,7 @@ use crate::features::feature::FeatureContext;
 use crate::members::{Attachment, Instance};
 
 /// Identifies an app from when it is attached until it ends, also over restarts of its agent; see
-/// [`Node::write_app_ledger`](crate::Node::write_app_ledger).
+/// [`LedgerRequest::Write`](crate::LedgerRequest::Write).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct AppId {
     /// The instance with which the app's first agent started.

@@ -48,7 +48,7 @@ use writer::Own;
 
 pub use app_id::AppId;
 pub(crate) use of_locks::LockLedgers;
-pub use of_locks::{LockLedgerError, LockLedgerRequest, StoredLedgersError};
+pub use of_locks::{LockLedgerRequest, StoredLedgersError};
 pub use resume::LedgerHistory;
 #[cfg(test)]
 pub(crate) use tests::samples;
@@ -89,7 +89,7 @@ impl LedgerId {
     }
 }
 
-/// A write to a ledger; [`Node::write_ledger`](crate::Node::write_ledger) has an example.
+/// A write to a ledger; [`LedgerRequest`](crate::LedgerRequest) has an example.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NewLedger {
     /// The ledger's name. If a local app has the same name, the ledger belongs to its attachment.
@@ -104,7 +104,7 @@ pub struct NewLedger {
     pub attachment: Option<Attachment>,
 }
 
-/// Selects a ledger; [`Node::read_ledger`](crate::Node::read_ledger) has an example.
+/// Selects a ledger, for example to [read](crate::LedgerRequest::Read) it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LedgerPick {
     /// The member that wrote it.
@@ -164,6 +164,20 @@ pub enum LedgerAnswer {
     },
     /// The ledger was deleted.
     Dropped,
+    /// A request for the ledger of a lock has succeeded. Only a read returns bytes.
+    OfLock(Vec<u8>),
+}
+
+impl LedgerAnswer {
+    /// The bytes that were read, if any.
+    pub fn into_body(self) -> Vec<u8> {
+        match self {
+            LedgerAnswer::Read { body, .. } | LedgerAnswer::OfLock(body) => body,
+            LedgerAnswer::Written { .. } | LedgerAnswer::Found { .. } | LedgerAnswer::Dropped => {
+                Vec::new()
+            }
+        }
+    }
 }
 
 /// Why a ledger request failed.
@@ -286,6 +300,26 @@ pub enum LedgerError {
     /// This member is leaving.
     #[error("this member is leaving")]
     Stopped,
+    /// The token does not hold the lock on this member. Nothing was changed.
+    #[error("this token does not hold the lock on this member: stop its work, or acquire it again")]
+    NotHolder,
+    /// The lock ended during a write or a deletion of its ledger, whose outcome is unknown.
+    #[error("the lock ended during this change, which its next holder may or may not read")]
+    Interrupted,
+    /// The ledger of a lock exists, but all its copies are gone.
+    #[error(
+        "the lock's ledger is lost, because all members that held it are gone: rebuild its \
+         contents and write them"
+    )]
+    LockLedgerLost,
+    /// Too many locks have a ledger. The named ones were opened least recently.
+    #[error(
+        "{} locks already have a ledger: delete one with `muster lock NAME -- muster ledger done \
+         --lock`; the oldest are {}",
+        limits::LOCK_LEDGERS,
+        named(.0)
+    )]
+    TooManyLocks(Vec<Name>),
 }
 
 fn named(names: &[Name]) -> String {
@@ -511,7 +545,7 @@ impl Ledgers {
         match &answer {
             Ok(LedgerAnswer::Written { .. }) => stats.ledgers_written += 1,
             Ok(LedgerAnswer::Read { .. }) => stats.ledgers_read += 1,
-            Ok(LedgerAnswer::Found { .. } | LedgerAnswer::Dropped) => {}
+            Ok(LedgerAnswer::Found { .. } | LedgerAnswer::Dropped | LedgerAnswer::OfLock(_)) => {}
             Err(_) => stats.ledgers_refused += 1,
         }
         Some((ticket, answer))

@@ -12,7 +12,7 @@ use crate::features::leases::Failure;
 /// How many endings a member remembers.
 const KEPT: usize = 8 * ENDINGS;
 
-/// Why a holder gave up its lock; see [`Node::lock_ending`](crate::Node::lock_ending).
+/// Why a holder gave up its lock; see [`LockView::ending`](crate::LockView::ending).
 ///
 /// ```
 /// assert_eq!(muster_swim::LockEnding::Moved.as_str(), "moved");

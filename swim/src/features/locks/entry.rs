@@ -10,8 +10,8 @@ use super::message::{OperationId, Pause, decode};
 use crate::agreed_state::Row;
 use crate::members::Name;
 
-/// A pause, move, revocation or cron run that the voters have committed; see the example of
-/// [`Node::begin_run`](crate::Node::begin_run).
+/// A pause, move, revocation or cron run that the voters have committed; see
+/// [`LockOperation::BeginRun`](crate::LockOperation::BeginRun).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct LockEntry {
@@ -29,7 +29,7 @@ pub struct LockEntry {
     pub kind: LockEntryKind,
 }
 
-/// What a [`LockEntry`] records; see the example of [`Node::begin_run`](crate::Node::begin_run).
+/// What a [`LockEntry`] records; see [`LockOperation::BeginRun`](crate::LockOperation::BeginRun).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum LockEntryKind {
@@ -56,7 +56,7 @@ pub enum LockEntryKind {
     },
 }
 
-/// How a cron run has ended; see the example of [`Node::begin_run`](crate::Node::begin_run).
+/// How a cron run has ended; see [`LockOperation::BeginRun`](crate::LockOperation::BeginRun).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum RunOutcome {
@@ -68,7 +68,7 @@ pub enum RunOutcome {
     NotStarted,
 }
 
-/// Whether a cron job starts; see the example of [`Node::begin_run`](crate::Node::begin_run).
+/// Whether a cron job starts; see [`LockOperation::BeginRun`](crate::LockOperation::BeginRun).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum RunDecision {
@@ -81,22 +81,25 @@ pub enum RunDecision {
 }
 
 /// What an operator asks of a lock; see the example of
-/// [`Node::steer_lock`](crate::Node::steer_lock).
+/// [`LockOperation`](crate::LockOperation).
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum LockSteering {
-    /// As [`Node::pause_lock`](crate::Node::pause_lock).
+    /// Defers every proposed failover for this time, whoever holds the lock. Zero ends the pause.
+    /// It fails with [`Free`](super::LockError::Free) if the lock is neither held nor awaited.
     Pause(Duration),
-    /// As [`Node::move_lock`](crate::Node::move_lock).
+    /// Asks the holder to release its lock. It fails with [`Stale`](super::LockError::Stale) also
+    /// if there is no suitable waiter.
     Move {
         /// The holder's token.
         token: Token,
-        /// The member of the next holder.
+        /// The member of the next holder. By default, another member is preferred.
         to: Option<Name>,
         /// The time after which the lock is revoked.
         timeout: Duration,
     },
-    /// As [`Node::take_lock`](crate::Node::take_lock).
+    /// Revokes the lock; with a token, only from that holder. The next waiter acquires the lock
+    /// once the holder has closed its request.
     Revoke(Option<Token>),
 }
 

@@ -44,12 +44,13 @@ pub use endings::LockEnding;
 pub use entry::{LockEntry, LockEntryKind, LockSteering, RunDecision, RunOutcome};
 pub use holder::{InvalidLockSecret, LockOptions, LockSecret};
 pub(crate) use ledger_record::{LedgerRecord, RecordAnswer, RecordRequest};
+pub use operations::{LockAnswer, LockOperation, LockTicket};
 pub use order::WaiterStanding;
 #[cfg(test)]
 pub(crate) use tests::{samples, table_samples};
 pub use types::{
-    Deferral, LockAnswer, LockChange, LockError, LockHolder, LockId, LockInfo, LockSuccession,
-    LockTicket, LockUpdate, LockWaiter, LostCause, NewLock, PastHolder,
+    Deferral, LockChange, LockError, LockHolder, LockId, LockInfo, LockOutput, LockResumption,
+    LockSuccession, LockUpdate, LockWaiter, LostCause, NewLock, PastHolder,
 };
 
 const TOPIC: Topic = Topic("muster.locks");
@@ -62,7 +63,7 @@ pub(crate) struct Locks {
     pub(crate) operations: Operations,
     pub(crate) pauses: Pauses,
     /// The latest entries that this voter has seen committed, until they are polled.
-    pub(crate) committed: VecDeque<LockEntry>,
+    committed: VecDeque<LockEntry>,
     endings: Endings,
 }
 
@@ -184,7 +185,17 @@ impl Feature for Locks {
 }
 
 impl Locks {
-    pub(crate) fn poll_news(&mut self, stats: &mut Stats) -> Option<LockUpdate> {
+    pub(crate) fn poll(&mut self, stats: &mut Stats) -> Option<LockOutput> {
+        if let Some(update) = self.poll_update(stats) {
+            return Some(LockOutput::Update(update));
+        }
+        if let Some((ticket, result)) = self.operations.answers.pop_front() {
+            return Some(LockOutput::Answer(ticket, result));
+        }
+        self.committed.pop_front().map(LockOutput::Committed)
+    }
+
+    fn poll_update(&mut self, stats: &mut Stats) -> Option<LockUpdate> {
         let news = self
             .holder
             .poll_news()

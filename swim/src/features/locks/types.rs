@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Token, WaiterStanding};
+use super::{LockAnswer, LockEntry, LockSecret, LockTicket, Token, WaiterStanding};
 use crate::base::{Time, limits};
 use crate::members::{Instance, Name};
 
@@ -24,6 +24,39 @@ pub struct NewLock {
     pub value: String,
     /// How long to wait for the lock. `None` waits indefinitely.
     pub timeout: Option<Duration>,
+}
+
+/// How a request for a lock relates to a restart of its node; see the example of
+/// [`Node::lock`](crate::Node::lock).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum LockResumption {
+    /// The lock ends with the node.
+    Never,
+    /// The program will resume the lock, so [leaving](crate::Node::leave) does not release it.
+    Later {
+        /// An unpredictable number.
+        nonce: u64,
+    },
+    /// The lock was held through an earlier node of the same name. The program must not have
+    /// released it, or read that it was lost. The first notification is [`LockUpdate::Held`] with
+    /// the same token, or [`LockUpdate::Lost`].
+    Now {
+        /// The last [secret](crate::LockView::secret).
+        secret: LockSecret,
+        /// When the lease expires.
+        until: Time,
+    },
+}
+
+/// An output about locks; see the example of [`Node::lock`](crate::Node::lock).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum LockOutput {
+    /// A notification for a program that requests or watches locks.
+    Update(LockUpdate),
+    /// The result of an [operation](super::LockOperation).
+    Answer(LockTicket, Result<LockAnswer, LockError>),
+    /// On a voter, an entry that was committed. The same one may be returned again.
+    Committed(LockEntry),
 }
 
 /// A notification about a lock; see the example of [`Node::lock`](crate::Node::lock).
@@ -66,12 +99,12 @@ pub enum LockUpdate {
         error: LockError,
     },
     /// A lock in the cluster was acquired or released. Reported only while locks are being
-    /// [watched](crate::Node::watch_locks).
+    /// [watched](crate::LockRequest::Watch).
     Changed(LockChange),
 }
 
-/// A lock was acquired or released; see the example of
-/// [`Node::watch_locks`](crate::Node::watch_locks).
+/// A lock was acquired or released; see
+/// [`LockRequest::Watch`](crate::LockRequest::Watch).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LockChange {
     /// The name of the lock.
@@ -136,8 +169,8 @@ pub struct LockHolder {
     pub held_ms: u64,
 }
 
-/// A program that waits for a lock; see the example of
-/// [`Node::list_waiters`](crate::Node::list_waiters).
+/// A program that waits for a lock; see
+/// [`LockOperation::ListWaiters`](crate::LockOperation::ListWaiters).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct LockWaiter {
@@ -153,7 +186,7 @@ pub struct LockWaiter {
     pub standing: WaiterStanding,
 }
 
-/// How a lock would pass on; see the example of [`Node::list_waiters`](crate::Node::list_waiters).
+/// How a lock would pass on; see [`LockOperation::ListWaiters`](crate::LockOperation::ListWaiters).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct LockSuccession {
@@ -204,22 +237,6 @@ pub struct PastHolder {
     pub ended_ms: u64,
     /// Why it stopped holding the lock.
     pub cause: LostCause,
-}
-
-/// Identifies an operation on a lock. A node never reuses a ticket. See the example of
-/// [`Node::list_locks`](crate::Node::list_locks).
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct LockTicket(pub u64);
-
-/// The result of a lock operation; see the example of
-/// [`Node::list_locks`](crate::Node::list_locks).
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum LockAnswer {
-    /// The locks that are held or awaited, sorted by name. A lock that was requested by name is
-    /// always included.
-    Locks(Vec<LockInfo>),
-    /// The operation succeeded.
-    Done,
 }
 
 /// Why a lock request or operation failed.
@@ -285,7 +302,7 @@ pub enum LockError {
 }
 
 /// Why a holder whose work is failing should keep its lock; see
-/// [`Node::propose_failover`](crate::Node::propose_failover).
+/// [`LockOperation::ProposeFailover`](crate::LockOperation::ProposeFailover).
 ///
 /// ```
 /// use muster_swim::Deferral;

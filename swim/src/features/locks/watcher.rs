@@ -74,20 +74,17 @@ impl Watcher {
     }
 
     /// Starts or stops watching all locks.
-    pub(crate) fn watch(&mut self, is_wanted: bool, cx: &mut LeaseContext<'_>) {
-        if !is_wanted {
+    pub(crate) fn watch(&mut self, pause: Option<Duration>, cx: &mut LeaseContext<'_>) {
+        let Some(pause) = pause else {
             self.watching.reset();
             self.pending_calls.clear();
             self.next_poll = None;
             return;
-        }
+        };
+        self.watching.set_pause(pause);
         if !std::mem::replace(&mut self.watching.is_wanted, true) {
             self.poll_changes(cx);
         }
-    }
-
-    pub(crate) fn pace_watch(&mut self, pause: Duration) {
-        self.watching.set_pause(pause);
     }
 
     /// Sends a long poll to the coordinator, unless one is pending.

@@ -320,10 +320,6 @@ impl Catalog {
         basis
     }
 
-    pub(super) fn poll_change(&mut self) -> Option<String> {
-        Some(self.services.poll_change(self.basis)?.0)
-    }
-
     pub(super) fn poll_update(&mut self) -> Option<ServiceUpdate> {
         let (name, extent) = self.services.poll_change(self.basis)?;
         let (members, listing) = match extent {

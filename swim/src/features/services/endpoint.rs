@@ -48,7 +48,7 @@ pub struct Listing {
     pub is_stale: bool,
 }
 
-/// A change of a service; see [`Node::poll_service_update`](crate::Node::poll_service_update).
+/// A change of a service; see [`Node::poll_service`](crate::Node::poll_service).
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ServiceUpdate {

@@ -62,10 +62,6 @@ impl Services {
         self.catalog.listing(service)
     }
 
-    pub(crate) fn poll_change(&mut self) -> Option<String> {
-        self.catalog.poll_change()
-    }
-
     pub(crate) fn poll_update(&mut self) -> Option<ServiceUpdate> {
         self.catalog.poll_update()
     }

@@ -29,6 +29,15 @@ pub enum ShardQuery {
     Key(Name, u32),
 }
 
+/// How much a query asks for; see the example of [`Node::query_shards`](crate::Node::query_shards).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ShardDetail {
+    /// The workers and their shards.
+    Owners,
+    /// Also which shards are failing, which takes further round trips.
+    Failures,
+}
+
 /// The result of a query; see the example of [`Node::query_shards`](crate::Node::query_shards).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ShardAnswer {
@@ -57,7 +66,7 @@ pub struct GroupTotals {
     /// The other shards.
     pub unowned: u32,
     /// The shards in any of these states whose work has failed, and not yet worked again. Only
-    /// [`Node::inspect_shards`](crate::Node::inspect_shards) asks for it.
+    /// [`ShardDetail::Failures`](crate::ShardDetail::Failures) asks for it.
     #[serde(skip)]
     pub failing: u32,
 }
@@ -78,7 +87,7 @@ pub struct GroupTable {
     /// How far back the coordinator's records go, in milliseconds.
     pub known_ms: u64,
     /// Those of the shards whose work has failed, and not yet worked again. Only
-    /// [`Node::inspect_shards`](crate::Node::inspect_shards) asks for them.
+    /// [`ShardDetail::Failures`](crate::ShardDetail::Failures) asks for them.
     #[serde(skip)]
     pub failing: Vec<FailingShard>,
 }
@@ -174,8 +183,8 @@ pub struct PastOwner {
     pub cause: ShardCause,
 }
 
-/// A worker has acquired or lost shards; see the example of
-/// [`Node::watch_shards`](crate::Node::watch_shards).
+/// A worker has acquired or lost shards; see
+/// [`ShardRequest::Watch`](crate::ShardRequest::Watch).
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ShardChange {
@@ -190,7 +199,7 @@ pub struct ShardChange {
 }
 
 /// A member's figures about shards; see the example of
-/// [`Node::shard_stats`](crate::Node::shard_stats).
+/// [`ShardView`](crate::ShardView).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ShardStats {
@@ -222,7 +231,7 @@ impl ShardState {
 
 impl GroupTable {
     /// The target of a call that begins only at this shard's present owner, and only at a consumer
-    /// that is [bound](crate::Node::attend_shards) to it. `None` if it has no owner.
+    /// that is [bound](crate::Binding) to it. `None` if it has no owner.
     pub fn target(&self, shard: &ShardInfo) -> Option<Target> {
         let owner = shard.state.owner()?;
         let lock = format!("{SHARD_PREFIX}{}.{}", self.name, shard.shard);

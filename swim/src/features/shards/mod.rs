@@ -45,14 +45,15 @@ use table::Table;
 use watch::Watching;
 
 pub use info::{
-    FailingShard, GroupTable, GroupTotals, PastOwner, ShardAnswer, ShardChange, ShardInfo,
-    ShardOwner, ShardQuery, ShardState, ShardStats, ShardTicket, WorkerInfo,
+    FailingShard, GroupTable, GroupTotals, PastOwner, ShardAnswer, ShardChange, ShardDetail,
+    ShardInfo, ShardOwner, ShardQuery, ShardState, ShardStats, ShardTicket, WorkerInfo,
 };
 pub use resume::WorkerSecret;
 #[cfg(test)]
 pub(crate) use tests::samples;
 pub use types::{
-    NewWorker, ShardCause, ShardError, ShardLimit, WaitReason, WorkerId, WorkerUpdate,
+    NewWorker, ShardCause, ShardError, ShardLimit, ShardOutput, WaitReason, WorkerId, WorkerStart,
+    WorkerUpdate,
 };
 
 /// The local and the coordinator's side of a member's shards.
@@ -263,16 +264,14 @@ impl Feature for Shards {
 }
 
 impl Shards {
-    pub(crate) fn poll_update(&mut self) -> Option<(WorkerId, WorkerUpdate)> {
-        self.updates.pop_front()
-    }
-
-    pub(crate) fn poll_change(&mut self) -> Option<ShardChange> {
-        self.changes.pop_front()
-    }
-
-    pub(crate) fn poll_answer(&mut self) -> Option<(ShardTicket, Result<ShardAnswer, ShardError>)> {
-        self.answers.pop_front()
+    pub(crate) fn poll(&mut self) -> Option<ShardOutput> {
+        if let Some((worker, update)) = self.updates.pop_front() {
+            return Some(ShardOutput::Update(worker, update));
+        }
+        if let Some((ticket, result)) = self.answers.pop_front() {
+            return Some(ShardOutput::Answer(ticket, result));
+        }
+        self.changes.pop_front().map(ShardOutput::Changed)
     }
 
     pub(crate) fn stats(&self) -> ShardStats {

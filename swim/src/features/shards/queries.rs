@@ -1,7 +1,10 @@
 //! The queries of local programs, which go to the coordinator page by page.
 
 use super::message::{Request, Response};
-use super::{GroupTable, Purpose, ShardAnswer, ShardError, ShardQuery, ShardTicket, Shards, Timer};
+use super::{
+    GroupTable, Purpose, ShardAnswer, ShardDetail, ShardError, ShardQuery, ShardTicket, Shards,
+    Timer,
+};
 use crate::base::Time;
 use crate::features::calls::CallOutcome;
 use crate::features::leases::{COORDINATOR_TIMEOUT, LeaseContext, RESPONSE_TIMEOUT, RETRY};
@@ -41,9 +44,10 @@ impl Shards {
     pub(crate) fn query(
         &mut self,
         query: ShardQuery,
-        with_failures: bool,
+        detail: ShardDetail,
         cx: &mut LeaseContext<'_>,
     ) -> ShardTicket {
+        let with_failures = detail == ShardDetail::Failures;
         self.last_ticket += 1;
         let ticket = ShardTicket(self.last_ticket);
         let pending = Pending {

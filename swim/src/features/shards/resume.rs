@@ -12,7 +12,7 @@ use crate::base::{Time, Token};
 use crate::features::leases::{LeaseContext, format_secret, parse_secret};
 use crate::members::Name;
 
-/// What a worker presents to [resume](crate::Node::resume_worker). Its text form is safe in a URL.
+/// What a worker presents to [resume](crate::WorkerStart::Resumed). Its text form is safe in a URL.
 /// Unlike a token, it must not be shown to other programs.
 ///
 /// ```

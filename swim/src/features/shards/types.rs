@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use strum::IntoStaticStr;
 
-use super::WorkerSecret;
+use super::{ShardAnswer, ShardChange, ShardTicket, WorkerSecret};
 use crate::base::{Time, Token, limits};
 use crate::members::Name;
 
@@ -28,7 +28,7 @@ pub struct NewWorker {
     pub grace: Duration,
     /// How long it may take to release a revoked shard.
     pub release_timeout: Duration,
-    /// Whether it will [resume](crate::Node::resume_worker) if this node restarts.
+    /// Whether it will [resume](crate::WorkerStart::Resumed) if this node restarts.
     pub is_resumable: bool,
 }
 
@@ -64,6 +64,37 @@ impl NewWorker {
         }
         Ok(())
     }
+}
+
+/// Whether a worker is new; see the example of [`Node::join_group`](crate::Node::join_group).
+#[derive(Clone, Copy, Debug)]
+pub enum WorkerStart<'a> {
+    /// It has no shards yet.
+    New {
+        /// An unpredictable number, which becomes its id.
+        nonce: u64,
+    },
+    /// It worked through an earlier node of the same name. The program must not have closed its
+    /// request, or read a last notification.
+    Resumed {
+        /// Its last secret.
+        secret: &'a WorkerSecret,
+        /// When its lease expires.
+        until: Time,
+        /// The shards that it has not released.
+        owned: &'a [(u32, Token)],
+    },
+}
+
+/// An output about shards; see the example of [`Node::join_group`](crate::Node::join_group).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ShardOutput {
+    /// A notification for a local worker.
+    Update(WorkerId, WorkerUpdate),
+    /// The result of a [query](crate::Node::query_shards).
+    Answer(ShardTicket, Result<ShardAnswer, ShardError>),
+    /// A change of owners, while shards are [watched](crate::ShardRequest::Watch).
+    Changed(ShardChange),
 }
 
 /// A notification for a worker; see the example of [`Node::join_group`](crate::Node::join_group).

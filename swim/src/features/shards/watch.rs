@@ -95,18 +95,16 @@ impl Shards {
     }
 
     /// Starts or stops watching all groups.
-    pub(crate) fn watch(&mut self, is_wanted: bool, cx: &mut LeaseContext<'_>) {
-        if !is_wanted {
+    pub(crate) fn watch(&mut self, pause: Option<Duration>, cx: &mut LeaseContext<'_>) {
+        if let Some(pause) = pause {
+            self.watching.set_pause(pause);
+        } else {
             self.watching.reset();
             let is_poll = |purpose: &Purpose| matches!(purpose, Purpose::Watch(_));
             self.pending_calls.retain(|_, purpose| !is_poll(purpose));
         }
-        self.watching.is_wanted = is_wanted;
+        self.watching.is_wanted = pause.is_some();
         self.poll_changes(cx);
-    }
-
-    pub(crate) fn pace_watch(&mut self, pause: Duration) {
-        self.watching.set_pause(pause);
     }
 
     /// Sends a long poll to the coordinator, unless one is pending.

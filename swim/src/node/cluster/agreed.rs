@@ -284,16 +284,32 @@ impl Node {
     /// only voter at first. `survivors` lists all members that answer, including this one. View and
     /// epoch numbers skip ahead, so that none is reused.
     ///
+    /// It grants no lock before the [`recovery_wait`](Node::recovery_wait), or before `wait` if
+    /// that is longer, up to [`LOCK_LEASE`](crate::limits::LOCK_LEASE). This member may have missed
+    /// an increase of the timing.
+    ///
     /// ```
     /// # use muster_swim::doctest::*;
     /// # let (mut node, mut now) = founder()?;
     /// use muster_swim::RecoverError;
     ///
-    /// let refused = node.recover(&[Name::new("anna")?], now);
+    /// let refused = node.recover(&[Name::new("anna")?], std::time::Duration::ZERO, now);
     /// assert_eq!(refused, Err(RecoverError::QuorumHeld { alive: 1, voters: 1 }));
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
-    pub fn recover(&mut self, survivors: &[Name], now: Time) -> Result<(), RecoverError> {
-        self.recover_after(survivors, Duration::ZERO, now)
+    pub fn recover(
+        &mut self,
+        survivors: &[Name],
+        wait: Duration,
+        now: Time,
+    ) -> Result<(), RecoverError> {
+        self.enter(now);
+        // Peers of another release may have a quorum without this member, and its locks with it.
+        if let Some(peer) = self.unsupported_peers(now).first() {
+            return Err(RecoverError::Unnamed(peer.host.to_string()));
+        }
+        let result = self.with_replica(|replica, cx| replica.recover(survivors, wait, cx));
+        self.run();
+        result
     }
 }

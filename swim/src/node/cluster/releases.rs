@@ -7,7 +7,7 @@ use crate::base::{Time, limits};
 use crate::members::{Name, Profile};
 use crate::node::Node;
 use crate::protocol::entrance::{Obstacle, RefusedPeer};
-use crate::runtime::{Answer, VoterProtocol};
+use crate::runtime::VoterProtocol;
 use crate::wire::CoordinatorRequest;
 
 /// The protocol version whose forms the cluster uses, as far as this node knows. All lists are
@@ -32,8 +32,6 @@ pub struct ClusterVersion {
     pub is_held: bool,
     /// The members that are not known to accept the version of this release.
     pub held_back_by: Vec<Name>,
-    /// Always empty, because no member's tags can prevent a downgrade.
-    pub too_large: Vec<Name>,
     /// During a downgrade: the members of the view that have yet to confirm it.
     pub unprepared: Vec<Name>,
 }
@@ -81,14 +79,13 @@ impl Node {
             number: version.number,
             is_held: version.is_held,
             held_back_by,
-            too_large: Vec::new(),
             unprepared: members.filter(|name| !is_prepared(name)).cloned().collect(),
         }
     }
 
     /// Asks the coordinator to lower the cluster version to that of the previous release and to
-    /// keep it there, or to end that. After the [`Answer::Current`], [`Node::cluster_version`]
-    /// shows the result. See the example of [`ClusterVersion`].
+    /// keep it there, or to end that. After the [answer](crate::Answer::Current),
+    /// [`Node::cluster_version`] shows the result. See the example of [`ClusterVersion`].
     pub fn set_downgrade(&mut self, is_wanted: bool, now: Time) -> Ticket {
         self.enter(now);
         let request = CoordinatorRequest::HoldVersion(is_wanted.then_some(limits::OLDEST_PROTOCOL));
@@ -120,35 +117,6 @@ impl Node {
         let mut voters: Vec<VoterProtocol> = self.replica.voter_names().map(describe).collect();
         voters.sort_by(|one, other| one.name.cmp(&other.name));
         voters
-    }
-
-    /// Always false, because voters publish their versions. See the example of
-    /// [`Node::ask_protocols`].
-    pub fn has_new_voters(&self) -> bool {
-        false
-    }
-
-    /// Returns [`Node::speakers`] through [`Action::Answered`](crate::Action), as an
-    /// [`Answer::Protocols`].
-    ///
-    /// ```
-    /// # use muster_swim::doctest::*;
-    /// # let (mut node, mut now) = founder()?;
-    /// use muster_swim::{Action, Answer};
-    ///
-    /// assert!(!node.has_new_voters(), "it votes alone");
-    /// let ticket = node.ask_protocols(now);
-    /// let answer = Answer::Protocols(node.speakers());
-    /// assert_eq!(node.poll_action(), Some(Action::Answered { ticket, answer }));
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
-    pub fn ask_protocols(&mut self, now: Time) -> Ticket {
-        self.enter(now);
-        let answer = Answer::Protocols(self.speakers());
-        let ticket = context!(self).next_ticket();
-        context!(self).answer(ticket, answer);
-        self.run();
-        ticket
     }
 
     /// The peers that this node has recently refused because their release is too old.

@@ -1,52 +1,16 @@
 //! The public methods about this member.
 
-use std::time::Duration;
-
-use crate::base::{Config, ProtocolSettings, Time};
-use crate::members::{
-    AppError, AppHealth, Apps, Attachment, Ending, Name, Profile, TagError, Tags,
-};
+use crate::base::{ProtocolSettings, Time};
+use crate::members::{AppError, AppHealth, Apps, Attachment, Ending, TagError, Tags};
 use crate::node::{Identity, Node};
 use crate::runtime::MemberInfo;
 use crate::wire::stats::Stats;
 
 /// This member.
 impl Node {
-    /// The settings; see the example of [`Node::new`].
-    pub fn config(&self) -> &Config {
-        &self.settings
-    }
-
-    /// The same with the outage tolerance; see the example of [`ProtocolSettings`].
+    /// What was set on this member; see the example of [`Node::new`].
     pub fn settings(&self) -> &ProtocolSettings {
         &self.settings
-    }
-
-    /// The present members whose outage tolerance differs from this one's, sorted by name. It is
-    /// `None` for a member that publishes none, because it runs without verdicts. See the example
-    /// of [`ProtocolSettings`].
-    pub fn other_tolerances(&self) -> Vec<(Name, Option<Duration>)> {
-        let statements = self
-            .membership
-            .table()
-            .iter()
-            .map(|member| &member.statement);
-        let present = statements.filter(|held| held.status.is_present());
-        let mut found: Vec<_> = present
-            .filter(|held| held.record.name != self.membership.me().name)
-            .map(|held| {
-                (
-                    &held.record.name,
-                    held.record.fields.profile().map(Profile::outage_tolerance),
-                )
-            })
-            .filter(|(_, of)| {
-                of.is_none_or(|of| of.as_millis() != self.settings().outage_tolerance.as_millis())
-            })
-            .map(|(name, of)| (name.clone(), of))
-            .collect();
-        found.sort();
-        found
     }
 
     /// The counters; see the example of [`Stats`].

@@ -1,124 +1,140 @@
-//! The public methods for ledgers.
+//! The public methods for ledgers, including those of locks.
 
 use std::time::Duration;
 
-use crate::base::Time;
+use crate::base::{Time, Token};
+use crate::features::feature::Feature;
 use crate::features::ledgers::{
-    AppId, LedgerAnswer, LedgerError, LedgerHistory, LedgerPick, LedgerTicket, Ledgers, NewLedger,
+    AppId, LedgerAnswer, LedgerError, LedgerHistory, LedgerPick, LedgerTicket, Ledgers,
+    LockLedgerRequest, LockLedgers, NewLedger, StoredLedgersError,
 };
-use crate::members::{AppError, AppHealth, Attachment};
+use crate::features::locks::Locks;
+use crate::members::{AppError, AppHealth, Attachment, Name};
 use crate::node::Node;
+
+/// What a local program asks of a ledger.
+///
+/// ```
+/// # use muster_swim::doctest::*;
+/// # let (mut node, mut now) = founder()?;
+/// use muster_swim::{LedgerAnswer, LedgerRequest, NewLedger};
+///
+/// let ledger = NewLedger {
+///     name: Name::new("web")?,
+///     body: b"jobs 4711 4712".to_vec(),
+///     copies: 2,
+///     instance: None,
+///     attachment: None,
+/// };
+/// let ticket = node.request_ledger(LedgerRequest::Write { ledger, app: None }, now)?;
+/// drain(&mut node);
+/// // There is no other member to hold a copy.
+/// let (answered, answer) = node.poll_ledger().ok_or("no answer")?;
+/// assert_eq!(answered, ticket);
+/// assert!(matches!(answer?, LedgerAnswer::Written { copies: 0, .. }));
+/// assert!(node.ledgers().has_own_without_app("web"));
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum LedgerRequest {
+    /// Writes the program's work in progress, so that it can be read after the program dies. It is
+    /// answered once the requested number of other members hold a copy.
+    Write {
+        /// The ledger and its contents.
+        ledger: NewLedger,
+        /// The attached app of the writing process. The write fails with [`LedgerError::Closed`]
+        /// once that app has ended, even if another has taken its name.
+        app: Option<AppId>,
+    },
+    /// Lists all orphaned ledgers.
+    List,
+    /// Reads a member's last write. If the writer is gone, this closes the ledger.
+    Read(LedgerPick),
+    /// Deletes a ledger from all its holders, after its work has been taken over.
+    Drop(LedgerPick),
+    /// Uses the ledger of a lock that the program holds. The requests of one lock are answered in
+    /// order.
+    OfLock {
+        /// The name of the lock.
+        lock: Name,
+        /// The holder's token.
+        token: Token,
+        /// What to do.
+        request: LockLedgerRequest,
+    },
+}
 
 /// Ledgers.
 impl Node {
-    /// Writes a local program's work in progress, so that it can be read after the program dies.
-    /// The write is complete when [`Node::poll_ledger`] answers it: the requested number of other
-    /// members then hold a copy.
-    ///
-    /// ```
-    /// # use muster_swim::doctest::*;
-    /// # let (mut node, mut now) = founder()?;
-    /// use muster_swim::{LedgerAnswer, NewLedger};
-    ///
-    /// let ledger = NewLedger {
-    ///     name: Name::new("web")?,
-    ///     body: b"jobs 4711 4712".to_vec(),
-    ///     copies: 2,
-    ///     instance: None,
-    ///     attachment: None,
-    /// };
-    /// let ticket = node.write_ledger(ledger, now)?;
-    /// drain(&mut node);
-    /// // There is no other member to hold a copy.
-    /// let (answered, answer) = node.poll_ledger().ok_or("no answer")?;
-    /// assert_eq!(answered, ticket);
-    /// assert!(matches!(answer?, LedgerAnswer::Written { copies: 0, .. }));
-    /// assert!(node.has_ledger_without_app("web"));
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
-    pub fn write_ledger(
+    /// Starts a request, which [`Node::poll_ledger`] answers. See the example of [`LedgerRequest`].
+    pub fn request_ledger(
         &mut self,
-        ledger: NewLedger,
+        request: LedgerRequest,
         now: Time,
     ) -> Result<LedgerTicket, LedgerError> {
-        self.on_feature(now, |ledgers: &mut Ledgers, cx| ledgers.write(ledger, cx))
-    }
-
-    /// Like [`Node::write_ledger`], for a process of an attached app. It fails with
-    /// [`LedgerError::Closed`] once that app has ended, even if another has taken its name.
-    ///
-    /// ```
-    /// # use muster_swim::doctest::*;
-    /// # let (mut node, now) = founder()?;
-    /// # use muster_swim::{Ending, LedgerError, NewLedger};
-    /// # let (name, body) = (Name::new("web")?, Vec::new());
-    /// # let ledger = NewLedger { name, body, copies: 2, instance: None, attachment: None };
-    /// node.attach("web", now)?;
-    /// drain(&mut node);
-    /// let app = node.ledger_history("web").and_then(|of| of.app_id).ok_or("not attached")?;
-    /// node.end_app("web", None, Ending::Lost, now)?;
-    /// drain(&mut node);
-    /// assert_eq!(node.write_app_ledger(app, ledger, now), Err(LedgerError::Closed));
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
-    pub fn write_app_ledger(
-        &mut self,
-        app: AppId,
-        ledger: NewLedger,
-        now: Time,
-    ) -> Result<LedgerTicket, LedgerError> {
-        self.on_feature(now, |ledgers: &mut Ledgers, cx| {
-            ledgers.write_as(app, ledger, cx)
-        })
+        self.enter(now);
+        match request {
+            LedgerRequest::Write { ledger, app } => {
+                self.run_feature(|ledgers: &mut Ledgers, cx| match app {
+                    Some(app) => ledgers.write_as(app, ledger, cx),
+                    None => ledgers.write(ledger, cx),
+                })
+            }
+            LedgerRequest::List => Ok(self.run_feature(Ledgers::list)),
+            LedgerRequest::Read(pick) => {
+                Ok(self.run_feature(|ledgers: &mut Ledgers, cx| ledgers.read(pick, cx)))
+            }
+            LedgerRequest::Drop(pick) => {
+                Ok(self.run_feature(|ledgers: &mut Ledgers, cx| ledgers.delete(pick, cx)))
+            }
+            LedgerRequest::OfLock {
+                lock,
+                token,
+                request,
+            } => {
+                let holds = self.has_lease(&lock, token);
+                self.run_feature(|ledgers: &mut LockLedgers, cx| {
+                    ledgers.begin((lock, token, holds), request, cx)
+                })
+            }
+        }
     }
 
     /// Notes that nobody will read the answer to a request, which may still take effect. If it is a
     /// write, [`LedgerError::Closed`] is kept for the next one.
-    ///
-    /// ```
-    /// # use muster_swim::doctest::*;
-    /// # let (mut node, now) = founder()?;
-    /// let ticket = node.list_ledgers(now);
-    /// drain(&mut node);
-    /// node.abandon_ledger_request(ticket);
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
     pub fn abandon_ledger_request(&mut self, ticket: LedgerTicket) {
         self.features.get_mut::<Ledgers>().abandon_write(ticket);
     }
 
-    /// Lists all orphaned ledgers.
-    pub fn list_ledgers(&mut self, now: Time) -> LedgerTicket {
-        self.on_feature(now, |ledgers: &mut Ledgers, cx| ledgers.list(cx))
+    /// The next answer to a [`LedgerRequest`], which has an example. There are none unless ledgers
+    /// are used.
+    #[must_use]
+    pub fn poll_ledger(&mut self) -> Option<(LedgerTicket, Result<LedgerAnswer, LedgerError>)> {
+        let Some((lock, token)) = self.features.get::<LockLedgers>().next_answered() else {
+            let ledgers = self.features.get_mut::<Ledgers>();
+            return ledgers.poll_answer(&mut self.shared.stats);
+        };
+        let holds = self.has_lease(lock, token);
+        let ledgers = self.features.get_mut::<LockLedgers>();
+        ledgers.poll_answer(holds, &mut self.shared.stats)
     }
 
-    /// Reads a member's last write. If the writer is gone, this closes the ledger.
-    ///
-    /// ```
-    /// # use muster_swim::doctest::*;
-    /// # let (mut node, mut now) = founder()?;
-    /// use muster_swim::{LedgerError, LedgerPick};
-    ///
-    /// let (member, name) = (Name::new("anna")?, Name::new("web")?);
-    /// let pick = LedgerPick { member, name, instance: None, attachment: None };
-    /// node.read_ledger(pick, now);
-    /// drain(&mut node);
-    /// let (_, answer) = node.poll_ledger().ok_or("no answer")?;
-    /// assert!(matches!(answer, Err(LedgerError::None { .. })));
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
-    pub fn read_ledger(&mut self, pick: LedgerPick, now: Time) -> LedgerTicket {
-        self.on_feature(now, |ledgers: &mut Ledgers, cx| ledgers.read(pick, cx))
+    /// What this node knows about its own ledgers; see the example of [`LedgerRequest`].
+    pub fn ledgers(&self) -> LedgerView<'_> {
+        LedgerView(self)
     }
 
-    /// Deletes a ledger from all its holders, after its work has been taken over.
-    pub fn drop_ledger(&mut self, pick: LedgerPick, now: Time) -> LedgerTicket {
-        self.on_feature(now, |ledgers: &mut Ledgers, cx| ledgers.delete(pick, cx))
+    fn has_lease(&self, lock: &Name, token: Token) -> bool {
+        let locks = self.features.get::<Locks>();
+        locks.holder(lock, token, self.shared.now).is_some()
     }
+}
 
+/// Ledgers across a restart.
+impl Node {
     /// Attaches an app that was attached before the agent restarted, with the health that it had.
     /// It keeps its ledger unless a taker was first; then its writes fail with
-    /// [`LedgerError::Closed`]. `history` is the last one from [`Node::ledger_history`].
+    /// [`LedgerError::Closed`]. `history` is the last one from [`LedgerView::history`].
     ///
     /// ```
     /// # use muster_swim::doctest::*;
@@ -129,7 +145,7 @@ impl Node {
     /// history.is_closed = true;
     /// node.resume_app("web", AppHealth::Failing, "no database", history, now)?;
     /// drain(&mut node);
-    /// assert!(node.ledger_history("web").is_some_and(|history| history.is_closed));
+    /// assert!(node.ledgers().history("web").is_some_and(|history| history.is_closed));
     /// node.reserve_ledgers(std::time::Duration::from_secs(10), now);
     /// drain(&mut node);
     /// node.leave(now);
@@ -149,20 +165,6 @@ impl Node {
         Ok(attachment)
     }
 
-    /// What an attached app must present to [`Node::resume_app`], which has an example. It changes
-    /// while the app runs.
-    pub fn ledger_history(&self, app: &str) -> Option<LedgerHistory> {
-        self.features
-            .get::<Ledgers>()
-            .history(self.membership.me(), app)
-    }
-
-    /// Whether this instance has a ledger with this name that belongs to no app. That is so from
-    /// its first write until it is deleted; see the example of [`Node::write_ledger`].
-    pub fn has_ledger_without_app(&self, name: &str) -> bool {
-        self.features.get::<Ledgers>().has_own_without_app(name)
-    }
-
     /// Withholds the ledgers of the attached apps from takers until `grace` after this instance has
     /// ended. Call it before [`Node::leave`]; see the example of [`Node::resume_app`].
     pub fn reserve_ledgers(&mut self, grace: Duration, now: Time) {
@@ -171,11 +173,54 @@ impl Node {
         });
     }
 
-    /// The next answer to a ledger request. There are none unless ledgers are used.
+    /// Takes the result of [`LedgerView::of_locks_to_store`] from this member's last run. Call it
+    /// before the node joins. Then delete the stored bytes, or a snapshot of the disk could bring
+    /// back an old version.
+    ///
+    /// ```
+    /// # use muster_swim::doctest::*;
+    /// # let (previous, now) = founder()?;
+    /// # let mut node = member("anna", "10.0.0.1:7946")?;
+    /// if let Some(stored) = previous.ledgers().of_locks_to_store() {
+    ///     node.restore_lock_ledgers(&stored, now)?;
+    /// }
+    /// assert!(node.restore_lock_ledgers(b"damaged", now).is_err());
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn restore_lock_ledgers(
+        &mut self,
+        stored: &[u8],
+        now: Time,
+    ) -> Result<(), StoredLedgersError> {
+        self.enter(now);
+        self.features.get_mut::<LockLedgers>().restore(stored, now)
+    }
+}
+
+/// What a node knows about its own ledgers; see the example of [`LedgerRequest`].
+#[derive(Clone, Copy, Debug)]
+pub struct LedgerView<'a>(&'a Node);
+
+impl LedgerView<'_> {
+    /// What an attached app must present to [`Node::resume_app`], which has an example. It changes
+    /// while the app runs.
+    pub fn history(self, app: &str) -> Option<LedgerHistory> {
+        let ledgers = self.0.features.get::<Ledgers>();
+        ledgers.history(self.0.membership.me(), app)
+    }
+
+    /// Whether this instance has a ledger with this name that belongs to no app. That is so from
+    /// its first write until it is deleted.
+    pub fn has_own_without_app(self, name: &str) -> bool {
+        self.0.features.get::<Ledgers>().has_own_without_app(name)
+    }
+
+    /// The ledgers of locks that this member's next run needs, if there are any. Call it only when
+    /// the node will get no further input, because a later write would outdate the result. See the
+    /// example of [`Node::restore_lock_ledgers`].
     #[must_use]
-    pub fn poll_ledger(&mut self) -> Option<(LedgerTicket, Result<LedgerAnswer, LedgerError>)> {
-        self.features
-            .get_mut::<Ledgers>()
-            .poll_answer(&mut self.shared.stats)
+    pub fn of_locks_to_store(self) -> Option<Vec<u8>> {
+        let ledgers = self.0.features.get::<LockLedgers>();
+        ledgers.to_store(self.0.replica.lineage())
     }
 }

@@ -1,14 +1,24 @@
 //! The public methods of calls, and of the features that are built on them.
+//!
+//! Each feature takes its requests as an enum, yields all its outputs through one poll, and has its
+//! getters in one view. Only what opens something, and so returns its ID, is a method of its own.
 
 mod calls;
+mod drain;
 mod latency;
 mod ledgers;
-mod lock_entries;
-mod lock_ledgers;
 mod locks;
 mod records;
 mod services;
 mod shards;
+
+pub use calls::{CallRequest, CallView};
+pub use drain::Drain;
+pub use ledgers::{LedgerRequest, LedgerView};
+pub use locks::{LockRequest, LockView};
+pub use records::RecordsRequest;
+pub use services::{ServiceRequest, ServiceView};
+pub use shards::{ShardRequest, ShardView};
 
 use super::Node;
 use crate::base::Time;

@@ -398,7 +398,7 @@ fn a_view_advertised_in_an_older_history_does_not_block_recovery() {
         let alive = node.node.members();
         let alive = alive.filter(|member| member.state == crate::State::Alive);
         let survivors: Vec<_> = alive.map(|member| member.name).collect();
-        node.call(|node, now| node.recover(&survivors, now))
+        node.call(|node, now| node.recover(&survivors, std::time::Duration::ZERO, now))
     };
     let behind = RecoverError::Behind {
         name: "a".to_owned(),

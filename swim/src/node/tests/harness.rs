@@ -83,7 +83,7 @@ impl TestNode {
         let now = Time::from_nanos(1_000_000_000);
         let mut settings = crate::ProtocolSettings::from(config);
         settings.founding_wait = std::time::Duration::ZERO;
-        let node = Node::with_settings(settings, identity, memory, 1, now).expect("valid settings");
+        let node = Node::new(settings, identity, memory, 1, now).expect("valid settings");
         TestNode {
             node,
             now,

@@ -97,7 +97,7 @@ fn the_leave_message_is_repeated_until_the_timeout() {
     node.call(Node::leave);
     let (seqs, _) = leave_pings(&mut node);
     node.receive(&a, Message::Ack { seq: seqs[0] }, &[]);
-    let timeout = node.node.config().leave_timeout;
+    let timeout = node.node.settings().leave_timeout;
     node.wait(timeout - ms(1));
     let (_, to) = leave_pings(&mut node);
     assert!(to.len() > 5 && to.iter().all(|to| *to == b.addr), "{to:?}");

@@ -124,7 +124,7 @@ impl Monkey {
             Step::Recover => {
                 let alive = node.members().filter(|held| held.state == State::Alive);
                 let survivors: Vec<Name> = alive.map(|held| held.name).collect();
-                drop(node.recover(&survivors, now));
+                drop(node.recover(&survivors, std::time::Duration::ZERO, now));
             }
             Step::Receive { .. }
             | Step::Answer { .. }

@@ -427,7 +427,7 @@ fn pings_of_a_period_do_not_grow_with_the_cluster() {
         let crowd: Vec<&Peer> = crowd.iter().collect();
         let mut node = TestNode::new();
         node.meet(&crowd);
-        let period = node.node.config().period;
+        let period = node.node.settings().period;
         let mut pings = 0;
         for _ in 0..10 {
             // No heartbeat becomes overdue during this period.
@@ -460,7 +460,7 @@ fn successors_are_pinged_every_period_and_all_members_eventually() {
         let pings = sent.iter().filter(|sent| pinged(&sent.message).is_some());
         pings.map(|sent| sent.to).collect()
     };
-    let period = node.node.config().period;
+    let period = node.node.settings().period;
     node.wait_among(&crowd, period * 12 / 10);
     let mut all = pinged(&mut node);
     assert!(successors.iter().all(|successor| all.contains(successor)));

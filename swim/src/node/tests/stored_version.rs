@@ -58,7 +58,7 @@ fn start(at: usize, roster: &Roster, release: u8) -> TestNode {
     let mut settings = ProtocolSettings::from(Config::lan());
     settings.release = release;
     let (mut node, me) = (TestNode::new(), identity(NAMES[at], at as u16 + 1, 100));
-    node.node = Node::with_settings(settings, me, memory, 1, node.now).unwrap();
+    node.node = Node::new(settings, me, memory, 1, node.now).unwrap();
     node
 }
 

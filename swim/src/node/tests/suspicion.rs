@@ -338,7 +338,7 @@ fn an_unreachable_claim_leaves_the_minimum_time_to_refute_it() {
         assert_eq!(node.state("a"), "suspect");
         assert_eq!(
             suspicion_ends(&node, "a"),
-            began + node.node.config().suspicion
+            began + node.node.settings().suspicion
         );
     }
 }
@@ -367,7 +367,7 @@ fn an_unreachable_claim_only_makes_an_alive_member_suspect() {
     node.receive(&b, Message::Gossip, std::slice::from_ref(&updates));
     assert_eq!(node.events(), ["a suspect by b"]);
     let left = suspicion_ends(&node, "a").since(node.now);
-    assert_eq!(left, node.node.config().suspicion, "the shortest time");
+    assert_eq!(left, node.node.settings().suspicion, "the shortest time");
 }
 
 /// A buddy checks the suspicion immediately, without waiting for its next probe.

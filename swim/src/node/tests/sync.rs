@@ -114,7 +114,7 @@ fn a_difference_is_pulled_once_the_own_table_has_settled() {
     node.receive_digest(&peers[0], OTHER);
     assert_eq!(node.connects(), [], "its own table changed just now");
     let everybody: Vec<&Peer> = peers.iter().collect();
-    node.wait_among(&everybody, node.node.config().gossip_interval * 11);
+    node.wait_among(&everybody, node.node.settings().gossip_interval * 11);
     node.receive_digest(&peers[0], OTHER);
     assert_eq!(node.connects().len(), 1);
 }
@@ -141,7 +141,7 @@ fn a_lasting_difference_is_pulled_even_if_the_table_keeps_changing() {
         node.wait(ms(100));
     }
     let after = pulled_after.expect("it was pulled");
-    assert!(after >= node.node.config().period / 4, "{after:?}");
+    assert!(after >= node.node.settings().period / 4, "{after:?}");
 }
 
 #[test]
@@ -153,7 +153,7 @@ fn pulls_run_one_at_a_time_with_a_pause() {
     node.closed(stream, StreamEnd::Closed);
     node.receive_digest(&peers[1], OTHER);
     assert_eq!(node.connects(), [], "one has just run");
-    node.sleep(node.node.config().period / 8);
+    node.sleep(node.node.settings().period / 8);
     node.call(|node, now| node.handle_timeout(now));
     node.actions();
     node.receive_digest(&peers[1], OTHER);
@@ -165,7 +165,7 @@ fn pulls_run_one_at_a_time_with_a_pause() {
 fn a_pull_that_hangs_holds_up_others_for_half_a_period_only() {
     let (mut node, peers) = settled_among(3);
     pulling(&mut node, &peers[0]);
-    let half = node.node.config().period / 2;
+    let half = node.node.settings().period / 2;
     node.sleep(half - ms(1));
     node.call(|node, now| node.handle_timeout(now));
     node.actions();

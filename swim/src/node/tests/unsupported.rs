@@ -31,7 +31,7 @@ fn a_request_without_a_greeting_is_refused_and_its_sender_is_named_until_it_is_u
             cluster_must_rise: false,
         }]
     );
-    let recovery = node.call(|node, now| node.recover(&[], now));
+    let recovery = node.call(|node, now| node.recover(&[], std::time::Duration::ZERO, now));
     let refusal = RecoverError::Unnamed(old.addr.ip().to_string());
     assert_eq!(recovery, Err(refusal), "its cluster may have a quorum");
 

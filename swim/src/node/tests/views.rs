@@ -165,7 +165,7 @@ fn a_falsely_advertised_view_does_not_block_recovery() {
     node.catch_ups();
     node.advertise(&liar, VIEW.0 + 5);
     let survivors = [name("me"), name("a"), name("b")];
-    let refused = node.call(|node, now| node.recover(&survivors, now));
+    let refused = node.call(|node, now| node.recover(&survivors, std::time::Duration::ZERO, now));
     assert!(
         matches!(refused, Err(RecoverError::Behind { .. })),
         "the claim may be true: {refused:?}"
@@ -173,7 +173,7 @@ fn a_falsely_advertised_view_does_not_block_recovery() {
     let (stream, _) = node.catch_ups()[0];
     node.closed(stream, StreamEnd::Closed);
     node.advertise(&liar, VIEW.0 + 5);
-    let done = node.call(|node, now| node.recover(&survivors, now));
+    let done = node.call(|node, now| node.recover(&survivors, std::time::Duration::ZERO, now));
     assert_eq!(done, Ok(()));
     assert_eq!(node.node.agreement(node.now).quorum, Quorum::Held);
     assert!(

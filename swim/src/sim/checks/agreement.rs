@@ -161,7 +161,7 @@ impl AgreementCheck {
             .get(&pid)
             .filter(|(at, lease)| now.since(*at) <= *lease * 2);
         let lease = node
-            .config()
+            .settings()
             .lease
             .max(earlier.map(|of| of.1).unwrap_or_default())
             * 102

@@ -86,7 +86,7 @@ impl LivenessCheck {
                 })
             });
             let Some(mut quorum) = quorum else { continue };
-            let lease = here.iter().map(|one| one.node.config().lease).max();
+            let lease = here.iter().map(|one| one.node.settings().lease).max();
             let within = WITHIN.max(lease.unwrap_or_default() * LEASES);
             if now.since(quorum.since) > within {
                 found.push(Violation {

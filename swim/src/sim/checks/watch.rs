@@ -62,7 +62,7 @@ impl Watch {
             reported_coordinator: false,
             wakes: (Time::ZERO, 0),
             steps: 0,
-            forgetful: node.config().forget_after < Duration::from_secs(3600),
+            forgetful: node.settings().forget_after < Duration::from_secs(3600),
         }
     }
 

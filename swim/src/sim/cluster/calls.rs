@@ -2,10 +2,11 @@
 
 use super::Cluster;
 use crate::features::calls::{
-    CallError, CallId, CallUpdate, ConsumerId, NewCall, OfferError, OfferId,
+    Binding, CallError, CallId, CallUpdate, ConsumerId, NewCall, OfferError, OfferId,
 };
 use crate::features::latency::{LatencyRow, LatencyTicket};
 use crate::members::Name;
+use crate::node::CallRequest;
 use crate::sim::Pid;
 
 impl Cluster {
@@ -16,17 +17,19 @@ impl Cluster {
 
     /// Registers a consumer of a topic on a node.
     pub fn attend(&mut self, pid: Pid, topic: &Name, room: usize) -> ConsumerId {
-        self.command(pid, |node, now| node.attend(topic, room, now))
+        self.command(pid, |node, now| {
+            node.attend(topic, Binding::Member, room, now)
+        })
     }
 
     /// Removes a consumer.
     pub fn dismiss(&mut self, pid: Pid, consumer: ConsumerId) {
-        self.command(pid, |node, now| node.dismiss(consumer, now));
+        _ = self.request_call(pid, CallRequest::Dismiss(consumer));
     }
 
     /// Marks an offered call as begun by its consumer.
     pub fn begin_call(&mut self, pid: Pid, offer: OfferId) -> Result<(), OfferError> {
-        self.command(pid, |node, now| node.begin_call(offer, now))
+        self.request_call(pid, CallRequest::Begin(offer))
     }
 
     /// Answers a call on behalf of its consumer.
@@ -37,9 +40,19 @@ impl Cluster {
         status: u8,
         body: &[u8],
     ) -> Result<(), OfferError> {
-        self.command(pid, |node, now| {
-            node.answer_call(offer, status, body.to_vec(), now)
-        })
+        let body = body.to_vec();
+        self.request_call(
+            pid,
+            CallRequest::Answer {
+                offer,
+                status,
+                body,
+            },
+        )
+    }
+
+    fn request_call(&mut self, pid: Pid, request: CallRequest) -> Result<(), OfferError> {
+        self.command(pid, |node, now| node.request_call(request, now))
     }
 
     /// Takes the pending notifications for a process's callers and consumers.

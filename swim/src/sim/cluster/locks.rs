@@ -7,16 +7,20 @@ use crate::agreed_state::Lineage;
 use crate::base::Time;
 use crate::features::leases::Failure;
 use crate::features::locks::{
-    Deferral, LockAnswer, LockEntry, LockError, LockId, LockOptions, LockSecret, LockSuccession,
-    LockTicket, LockUpdate, NewLock, RunDecision, RunOutcome, Token,
+    Deferral, LockAnswer, LockEntry, LockError, LockId, LockOperation, LockOptions, LockResumption,
+    LockSecret, LockSteering, LockSuccession, LockTicket, LockUpdate, NewLock, RunDecision,
+    RunOutcome, Token,
 };
 use crate::members::Name;
+use crate::node::{Drain, LockRequest};
 use crate::sim::Pid;
 
 impl Cluster {
     /// Requests a lock.
     pub fn lock(&mut self, pid: Pid, lock: NewLock) -> Result<LockId, LockError> {
-        self.command(pid, |node, now| node.lock(lock, now))
+        self.command(pid, |node, now| {
+            node.lock(lock, LockOptions::default(), LockResumption::Never, now)
+        })
     }
 
     /// Requests a lock that can be resumed after the agent restarts.
@@ -26,7 +30,7 @@ impl Cluster {
         lock: NewLock,
         nonce: u64,
     ) -> Result<LockId, LockError> {
-        self.command(pid, |node, now| node.lock_resumably(lock, nonce, now))
+        self.lock_with(pid, lock, &LockOptions::default(), nonce)
     }
 
     /// Requests a resumable lock with options.
@@ -38,7 +42,7 @@ impl Cluster {
         nonce: u64,
     ) -> Result<LockId, LockError> {
         self.command(pid, |node, now| {
-            node.lock_with(lock, options.clone(), Some(nonce), now)
+            node.lock(lock, options.clone(), LockResumption::Later { nonce }, now)
         })
     }
 
@@ -52,44 +56,49 @@ impl Cluster {
     ) -> Result<LockId, LockError> {
         let left = until.since(self.now());
         self.command(pid, |node, now| {
-            node.resume_lock(lock, secret.clone(), now + left, now)
+            let resumption = LockResumption::Now {
+                secret: secret.clone(),
+                until: now + left,
+            };
+            node.lock(lock, LockOptions::default(), resumption, now)
         })
     }
 
     /// Records that the program has read its notifications about a lock.
     pub fn note_lock_read(&mut self, pid: Pid, lock: LockId) {
+        let now = self.now();
         let process = self.process_mut(pid);
+        let read = process.clock.read(now);
         for node in [&mut process.node]
             .into_iter()
             .chain(process.twin.as_deref_mut())
         {
-            node.note_lock_read(lock);
+            node.request_lock(LockRequest::NoteRead(lock), read);
         }
     }
 
     /// Releases a lock, or stops waiting for it.
     pub fn unlock(&mut self, pid: Pid, lock: LockId) {
-        self.command(pid, |node, now| node.unlock(lock, now));
+        self.command(pid, |node, now| {
+            node.request_lock(LockRequest::Release(lock), now)
+        });
     }
 
-    /// Starts or stops watching for changes of lock holders.
-    pub fn watch_locks(&mut self, pid: Pid, is_wanted: bool) {
-        self.command(pid, |node, now| node.watch_locks(is_wanted, now));
-    }
-
-    /// Sets the pause between a watcher's polls.
-    pub fn pace_lock_watch(&mut self, pid: Pid, pause: std::time::Duration) {
-        self.command(pid, |node, _| node.pace_lock_watch(pause));
+    /// Watches for changes of lock holders with this pause between polls, or stops that.
+    pub fn watch_locks(&mut self, pid: Pid, pause: Option<Duration>) {
+        self.command(pid, |node, now| {
+            node.request_lock(LockRequest::Watch(pause), now)
+        });
     }
 
     /// Queries the holder of one lock, or of all locks.
     pub fn list_locks(&mut self, pid: Pid, name: Option<Name>) -> LockTicket {
-        self.command(pid, |node, now| node.list_locks(name, now))
+        self.operate(pid, LockOperation::List(name))
     }
 
     /// Revokes a lock from its holder.
     pub fn take_lock(&mut self, pid: Pid, name: Name, token: Option<Token>) -> LockTicket {
-        self.command(pid, |node, now| node.take_lock(name, token, now))
+        self.steer_lock(pid, name, LockSteering::Revoke(token))
     }
 
     /// Reports why a holder is about to give up its lock.
@@ -100,7 +109,14 @@ impl Cluster {
         token: Token,
         failure: Failure,
     ) -> LockTicket {
-        self.command(pid, |node, now| node.fail_lock(name, token, failure, now))
+        self.operate(
+            pid,
+            LockOperation::Fail {
+                name,
+                token,
+                failure,
+            },
+        )
     }
 
     /// Moves a lock to a waiter.
@@ -111,7 +127,8 @@ impl Cluster {
         to: Option<Name>,
         timeout: Duration,
     ) -> LockTicket {
-        self.command(pid, |node, now| node.move_lock(held, to, timeout, now))
+        let (name, token) = held;
+        self.steer_lock(pid, name, LockSteering::Move { token, to, timeout })
     }
 
     /// Asks whether a holder whose work is failing should give up its lock.
@@ -122,9 +139,16 @@ impl Cluster {
         failure: Failure,
         lasted: Duration,
     ) -> LockTicket {
-        self.command(pid, |node, now| {
-            node.propose_failover(held, failure, lasted, now)
-        })
+        let (name, token) = held;
+        self.operate(
+            pid,
+            LockOperation::ProposeFailover {
+                name,
+                token,
+                failure,
+                lasted,
+            },
+        )
     }
 
     /// Takes the answer to a proposed failover, if it has arrived.
@@ -133,12 +157,15 @@ impl Cluster {
         pid: Pid,
         ticket: LockTicket,
     ) -> Option<Result<Option<Deferral>, LockError>> {
-        self.process_mut(pid).deferrals.remove(&ticket)
+        Some(
+            self.take_lock_answer(pid, ticket)?
+                .map(LockAnswer::into_deferral),
+        )
     }
 
     /// Pauses a lock's failover, or with zero resumes it.
     pub fn pause_lock(&mut self, pid: Pid, name: Name, time: Duration) -> LockTicket {
-        self.command(pid, |node, now| node.pause_lock(name, time, now))
+        self.steer_lock(pid, name, LockSteering::Pause(time))
     }
 
     /// Asks whether a holder may start a cron job that became due `age` ago.
@@ -149,9 +176,15 @@ impl Cluster {
         min_hold: Duration,
         age: Duration,
     ) -> LockTicket {
-        self.command(pid, |node, now| {
-            node.begin_run(held, min_hold, Some(age), Some("cron".to_owned()), now)
-        })
+        let (name, token) = held;
+        let run = LockOperation::BeginRun {
+            name,
+            token,
+            min_hold,
+            age: Some(age),
+            user: Some("cron".to_owned()),
+        };
+        self.operate(pid, run)
     }
 
     /// Takes the decision about a cron job, if it has arrived.
@@ -160,17 +193,28 @@ impl Cluster {
         pid: Pid,
         ticket: LockTicket,
     ) -> Option<Result<RunDecision, LockError>> {
-        self.process_mut(pid).runs.remove(&ticket)
+        Some(
+            self.take_lock_answer(pid, ticket)?
+                .map(LockAnswer::into_run_decision),
+        )
     }
 
     /// Reports how a run has ended.
     pub fn end_run(&mut self, pid: Pid, held: (Name, Token), outcome: RunOutcome) -> LockTicket {
-        self.command(pid, |node, now| node.end_run(held, outcome, now))
+        let (name, token) = held;
+        self.operate(
+            pid,
+            LockOperation::EndRun {
+                name,
+                token,
+                outcome,
+            },
+        )
     }
 
     /// Queries the committed entries of a lock.
     pub fn list_lock_entries(&mut self, pid: Pid, name: Name) -> LockTicket {
-        self.command(pid, |node, now| node.list_lock_entries(name, now))
+        self.operate(pid, LockOperation::ListEntries(name))
     }
 
     /// Takes the list of entries, if it has arrived.
@@ -179,7 +223,10 @@ impl Cluster {
         pid: Pid,
         ticket: LockTicket,
     ) -> Option<Result<Vec<LockEntry>, LockError>> {
-        self.process_mut(pid).lock_entries.remove(&ticket)
+        Some(
+            self.take_lock_answer(pid, ticket)?
+                .map(LockAnswer::into_entries),
+        )
     }
 
     /// Takes the pending notifications of one request.
@@ -196,7 +243,7 @@ impl Cluster {
 
     /// Queries the waiters of a lock.
     pub fn list_waiters(&mut self, pid: Pid, name: Name) -> LockTicket {
-        self.command(pid, |node, now| node.list_waiters(name, now))
+        self.operate(pid, LockOperation::ListWaiters(name))
     }
 
     /// Takes the list of waiters, if it has arrived.
@@ -205,12 +252,15 @@ impl Cluster {
         pid: Pid,
         ticket: LockTicket,
     ) -> Option<Result<LockSuccession, LockError>> {
-        self.process_mut(pid).successions.remove(&ticket)
+        Some(
+            self.take_lock_answer(pid, ticket)?
+                .map(LockAnswer::into_succession),
+        )
     }
 
     /// Drains a member with its locks.
     pub fn drain_locks(&mut self, pid: Pid) {
-        self.command(pid, crate::Node::drain_locks);
+        self.command(pid, |node, now| node.set_drain(Drain::WithLocks, now));
     }
 
     /// Publishes a value on behalf of a lock's holder.
@@ -221,9 +271,9 @@ impl Cluster {
         token: Token,
         value: &str,
     ) -> Result<LockTicket, LockError> {
-        self.command(pid, |node, now| {
-            node.publish_lock(name, token, value.to_owned(), now)
-        })
+        let value = value.to_owned();
+        let publish = LockOperation::Publish { name, token, value };
+        self.command(pid, |node, now| node.operate_on_lock(publish, now))
     }
 
     /// Takes the result of a lock request, if it has arrived.
@@ -239,5 +289,21 @@ impl Cluster {
     /// was emitted.
     pub fn take_lock_news(&mut self, pid: Pid) -> Vec<(Time, Option<Lineage>, LockUpdate)> {
         std::mem::take(&mut self.process_mut(pid).locks)
+    }
+
+    fn steer_lock(&mut self, pid: Pid, name: Name, steering: LockSteering) -> LockTicket {
+        self.operate(
+            pid,
+            LockOperation::Steer {
+                name,
+                steering,
+                user: None,
+            },
+        )
+    }
+
+    fn operate(&mut self, pid: Pid, operation: LockOperation) -> LockTicket {
+        let started = self.command(pid, |node, now| node.operate_on_lock(operation, now));
+        started.expect("only a value to publish can be refused immediately")
     }
 }

@@ -61,7 +61,7 @@ impl Cluster {
         let ledgers = has_data_dir.then(|| self.disks.take_ledgers(&launch.disk()));
         let node = || {
             let (settings, identity) = (settings.clone(), identity.clone());
-            let mut node = Node::with_settings(settings, identity, memory.clone(), seed, read)
+            let mut node = Node::new(settings, identity, memory.clone(), seed, read)
                 .expect("the scenario's settings are valid");
             node.set_keys(launch.keys.clone(), launch.plaintext, read);
             if let Some(instance) = departure {
@@ -215,11 +215,6 @@ impl Cluster {
         self.command(pid, |node, now| node.set_keys(keys, plaintext, now));
     }
 
-    /// Queries the protocol versions that the voters support.
-    pub fn ask_protocols(&mut self, pid: Pid) -> Ticket {
-        self.command(pid, |node, now| node.ask_protocols(now))
-    }
-
     /// Sets whether the processes that start from now on play the previous release. They have
     /// its protocol version, and drop what it cannot decode.
     pub fn set_previous_release(&mut self, is_previous: bool) {
@@ -254,7 +249,9 @@ impl Cluster {
 
     /// Recovers from a lost quorum.
     pub fn recover(&mut self, pid: Pid, survivors: &[Name]) -> Result<(), RecoverError> {
-        self.command(pid, |node, now| node.recover(survivors, now))
+        self.command(pid, |node, now| {
+            node.recover(survivors, Duration::ZERO, now)
+        })
     }
 
     /// Recovers from a lost quorum, and waits at least this long for earlier leases.
@@ -264,12 +261,12 @@ impl Cluster {
         survivors: &[Name],
         wait: Duration,
     ) -> Result<(), RecoverError> {
-        self.command(pid, |node, now| node.recover_after(survivors, wait, now))
+        self.command(pid, |node, now| node.recover(survivors, wait, now))
     }
 
     /// Changes the timing settings of a running node.
     pub fn set_timing(&mut self, pid: Pid, settings: &crate::ProtocolSettings) {
-        let before = self.node(pid).config().lease;
+        let before = self.node(pid).settings().lease;
         if settings.lease < before {
             self.agreement_check
                 .lowered_leases

@@ -4,19 +4,20 @@ use std::time::Duration;
 
 use super::Cluster;
 use crate::members::{Attachment, ServiceError};
+use crate::node::{Drain, ServiceRequest};
 use crate::protocol::membership::{CheckResult, Registration};
 use crate::sim::Pid;
 
 impl Cluster {
     /// Opens a node's catalog and sets its restart grace, as an agent does when it starts.
     pub fn open_catalog(&mut self, pid: Pid, grace: Duration) {
-        self.command(pid, |node, now| node.set_restart_grace(grace, now));
-        self.command(pid, |node, now| node.open_catalog(grace, now));
+        _ = self.request_service(pid, ServiceRequest::SetRestartGrace(grace));
+        _ = self.request_service(pid, ServiceRequest::OpenCatalog(grace));
     }
 
     /// The next change of a node's catalog.
     pub fn poll_service_update(&mut self, pid: Pid) -> Option<crate::ServiceUpdate> {
-        self.process_mut(pid).node.poll_service_update()
+        self.process_mut(pid).node.poll_service()
     }
 
     /// Attaches a service to a node.
@@ -38,7 +39,7 @@ impl Cluster {
         app: &str,
         registration: &Registration,
     ) -> Result<(), ServiceError> {
-        self.command(pid, |node, now| node.update_service(app, registration, now))
+        self.request_service(pid, ServiceRequest::Update { app, registration })
     }
 
     /// Reports one result of the check of a node's service.
@@ -60,9 +61,15 @@ impl Cluster {
     ) -> Result<(), ServiceError> {
         let held = self.node(pid).apps().get(app);
         let attachment = held.map(|held| held.attachment).unwrap_or_default();
-        self.command(pid, |node, now| {
-            node.report_named_check((app, check), attachment, result, now)
-        })
+        self.request_service(
+            pid,
+            ServiceRequest::Check {
+                app,
+                attachment,
+                check,
+                result,
+            },
+        )
     }
 
     /// Drains one endpoint of a node, or stops that.
@@ -72,16 +79,25 @@ impl Cluster {
         app: &str,
         is_draining: bool,
     ) -> Result<(), ServiceError> {
-        self.command(pid, |node, now| node.drain_app(app, is_draining, now))
+        self.request_service(pid, ServiceRequest::Drain { app, is_draining })
     }
 
     /// Begins or ends the maintenance of a node.
     pub fn set_maintenance(&mut self, pid: Pid, is_on: bool) {
-        self.command(pid, |node, now| node.set_maintenance(is_on, now));
+        _ = self.request_service(pid, ServiceRequest::SetMaintenance(is_on));
     }
 
     /// Drains all endpoints of a node, or stops that.
     pub fn set_draining(&mut self, pid: Pid, is_draining: bool) {
-        self.command(pid, |node, now| node.set_draining(is_draining, now));
+        let drain = if is_draining { Drain::On } else { Drain::Off };
+        self.command(pid, |node, now| node.set_drain(drain, now));
+    }
+
+    fn request_service(
+        &mut self,
+        pid: Pid,
+        request: ServiceRequest<'_>,
+    ) -> Result<(), ServiceError> {
+        self.command(pid, |node, now| node.request_service(request, now))
     }
 }

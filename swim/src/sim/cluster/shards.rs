@@ -4,14 +4,15 @@ use std::time::Duration;
 
 use super::Cluster;
 use crate::agreed_state::Lineage;
-use crate::base::{Time, Token};
+use crate::base::{Binding, Time, Token};
 use crate::features::calls::ConsumerId;
 use crate::features::leases::Failure;
 use crate::features::shards::{
-    NewWorker, ShardAnswer, ShardChange, ShardError, ShardQuery, ShardTicket, WorkerId,
-    WorkerSecret, WorkerUpdate,
+    NewWorker, ShardAnswer, ShardChange, ShardDetail, ShardError, ShardQuery, ShardTicket,
+    WorkerId, WorkerSecret, WorkerStart, WorkerUpdate,
 };
 use crate::members::Name;
+use crate::node::ShardRequest;
 use crate::sim::Pid;
 
 impl Cluster {
@@ -22,7 +23,9 @@ impl Cluster {
         worker: NewWorker,
         nonce: u64,
     ) -> Result<WorkerId, ShardError> {
-        self.command(pid, |node, now| node.join_group(worker, nonce, now))
+        self.command(pid, |node, now| {
+            node.join_group(worker, WorkerStart::New { nonce }, now)
+        })
     }
 
     /// Resumes a worker whose lease expires at `until`, in simulation time.
@@ -35,13 +38,22 @@ impl Cluster {
     ) -> Result<WorkerId, ShardError> {
         let left = until.since(self.now());
         self.command(pid, |node, now| {
-            node.resume_worker(worker, (secret, now + left), owned, now)
+            let until = now + left;
+            node.join_group(
+                worker,
+                WorkerStart::Resumed {
+                    secret,
+                    until,
+                    owned,
+                },
+                now,
+            )
         })
     }
 
     /// Records that a worker has read its notifications.
     pub fn note_worker_read(&mut self, pid: Pid, worker: WorkerId) {
-        self.command(pid, |node, now| node.note_worker_read(worker, now));
+        _ = self.request_shards(pid, ShardRequest::NoteRead(worker));
     }
 
     /// Releases shards of a worker.
@@ -51,7 +63,7 @@ impl Cluster {
         worker: WorkerId,
         shards: &[(u32, Token)],
     ) -> Result<(), ShardError> {
-        self.command(pid, |node, now| node.release_shards(worker, shards, now))
+        self.request_shards(pid, ShardRequest::Release(worker, shards))
     }
 
     /// Releases shards whose work has failed.
@@ -61,17 +73,17 @@ impl Cluster {
         worker: WorkerId,
         failed: Vec<(u32, Token, Failure)>,
     ) -> Result<(), ShardError> {
-        self.command(pid, |node, now| node.fail_shards(worker, failed, now))
+        self.request_shards(pid, ShardRequest::Fail(worker, failed))
     }
 
     /// Has all shards of a worker revoked.
     pub fn leave_group(&mut self, pid: Pid, worker: WorkerId) -> Result<(), ShardError> {
-        self.command(pid, |node, now| node.leave_group(worker, now))
+        self.request_shards(pid, ShardRequest::Leave(worker))
     }
 
     /// Removes a worker that has stopped.
     pub fn close_worker(&mut self, pid: Pid, worker: WorkerId) {
-        self.command(pid, |node, now| node.close_worker(worker, now));
+        _ = self.request_shards(pid, ShardRequest::Close(worker));
     }
 
     /// Registers a consumer of the calls to a worker's shards, or to one of them.
@@ -81,17 +93,26 @@ impl Cluster {
         topic: &Name,
         binding: (WorkerId, Option<u32>),
     ) -> ConsumerId {
-        self.command(pid, |node, now| node.attend_shards(topic, binding, 8, now))
+        let binding = match binding {
+            (worker, Some(shard)) => Binding::Shard(worker.0, shard),
+            (worker, None) => Binding::Worker(worker.0),
+        };
+        self.command(pid, |node, now| node.attend(topic, binding, 8, now))
     }
 
     /// Starts or stops watching for changes of shard owners.
     pub fn watch_shards(&mut self, pid: Pid, is_wanted: bool) {
-        self.command(pid, |node, now| node.watch_shards(is_wanted, now));
+        _ = self.request_shards(
+            pid,
+            ShardRequest::Watch(is_wanted.then_some(Duration::ZERO)),
+        );
     }
 
     /// Asks the coordinator about groups or shards, and their failures.
     pub fn query_shards(&mut self, pid: Pid, query: ShardQuery) -> ShardTicket {
-        self.command(pid, |node, now| node.inspect_shards(query, now))
+        self.command(pid, |node, now| {
+            node.query_shards(query, ShardDetail::Failures, now)
+        })
     }
 
     /// Takes the result of a query, if it has arrived.
@@ -126,5 +147,9 @@ impl Cluster {
     /// The time since [`Cluster::start_stopwatch`] that a process has spent on its inputs.
     pub fn stopwatch(&self, pid: Pid) -> Option<Duration> {
         self.process(pid).stopwatch.map(|(_, spent)| spent)
+    }
+
+    fn request_shards(&mut self, pid: Pid, request: ShardRequest<'_>) -> Result<(), ShardError> {
+        self.command(pid, |node, now| node.request_shards(request, now))
     }
 }

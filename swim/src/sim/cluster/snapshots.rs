@@ -80,11 +80,7 @@ pub(in crate::sim) fn drive_twin(twin: &mut Node, call: impl FnOnce(&mut Node, T
     while twin.poll_action().is_some() {}
     while twin.poll_call().is_some() {}
     while twin.poll_ledger().is_some() {}
-    while twin.poll_lock_ledger().is_some() {}
     while twin.poll_lock().is_some() {}
-    while twin.poll_lock_answer().is_some() {}
-    while twin.poll_worker().is_some() {}
-    while twin.poll_shard_change().is_some() {}
-    while twin.poll_shard_answer().is_some() {}
+    while twin.poll_shards().is_some() {}
     while twin.poll_event().is_some() {}
 }

@@ -5,10 +5,11 @@ use std::time::Duration;
 use super::Cluster;
 use crate::base::Token;
 use crate::features::ledgers::{
-    AppId, LedgerAnswer, LedgerError, LedgerHistory, LedgerPick, LedgerTicket, LockLedgerError,
-    LockLedgerRequest, NewLedger,
+    AppId, LedgerAnswer, LedgerError, LedgerHistory, LedgerPick, LedgerTicket, LockLedgerRequest,
+    NewLedger,
 };
 use crate::members::{AppError, AppHealth, Attachment, Name};
+use crate::node::LedgerRequest;
 use crate::sim::Pid;
 
 impl Cluster {
@@ -18,7 +19,7 @@ impl Cluster {
         pid: Pid,
         ledger: NewLedger,
     ) -> Result<LedgerTicket, LedgerError> {
-        self.command(pid, |node, now| node.write_ledger(ledger, now))
+        self.request_ledger(pid, LedgerRequest::Write { ledger, app: None })
     }
 
     /// Writes a ledger for a process of this app.
@@ -28,7 +29,8 @@ impl Cluster {
         app: AppId,
         ledger: NewLedger,
     ) -> Result<LedgerTicket, LedgerError> {
-        self.command(pid, |node, now| node.write_app_ledger(app, ledger, now))
+        let app = Some(app);
+        self.request_ledger(pid, LedgerRequest::Write { ledger, app })
     }
 
     /// Attaches a passing app again after its node has restarted.
@@ -50,17 +52,17 @@ impl Cluster {
 
     /// Has a node find what was left behind.
     pub fn list_ledgers(&mut self, pid: Pid) -> LedgerTicket {
-        self.command(pid, |node, now| node.list_ledgers(now))
+        self.search_ledgers(pid, LedgerRequest::List)
     }
 
     /// Reads the last version of a ledger.
     pub fn read_ledger(&mut self, pid: Pid, pick: LedgerPick) -> LedgerTicket {
-        self.command(pid, |node, now| node.read_ledger(pick, now))
+        self.search_ledgers(pid, LedgerRequest::Read(pick))
     }
 
     /// Deletes a ledger.
     pub fn drop_ledger(&mut self, pid: Pid, pick: LedgerPick) -> LedgerTicket {
-        self.command(pid, |node, now| node.drop_ledger(pick, now))
+        self.search_ledgers(pid, LedgerRequest::Drop(pick))
     }
 
     /// Whether a node holds a copy of another member's ledger.
@@ -74,10 +76,15 @@ impl Cluster {
         pid: Pid,
         (lock, token): (Name, Token),
         request: LockLedgerRequest,
-    ) -> Result<LedgerTicket, LockLedgerError> {
-        self.command(pid, |node, now| {
-            node.use_lock_ledger(lock, token, request, now)
-        })
+    ) -> Result<LedgerTicket, LedgerError> {
+        self.request_ledger(
+            pid,
+            LedgerRequest::OfLock {
+                lock,
+                token,
+                request,
+            },
+        )
     }
 
     /// Takes the result of such a request, if it has arrived.
@@ -85,8 +92,8 @@ impl Cluster {
         &mut self,
         pid: Pid,
         ticket: LedgerTicket,
-    ) -> Option<Result<Vec<u8>, LockLedgerError>> {
-        self.process_mut(pid).lock_ledgers.remove(&ticket)
+    ) -> Option<Result<Vec<u8>, LedgerError>> {
+        Some(self.take_ledger(pid, ticket)?.map(LedgerAnswer::into_body))
     }
 
     /// How many ledgers of locks a node has in its memory.
@@ -101,5 +108,18 @@ impl Cluster {
         ticket: LedgerTicket,
     ) -> Option<Result<LedgerAnswer, LedgerError>> {
         self.process_mut(pid).ledgers.remove(&ticket)
+    }
+
+    fn search_ledgers(&mut self, pid: Pid, request: LedgerRequest) -> LedgerTicket {
+        let started = self.request_ledger(pid, request);
+        started.expect("a search reports its errors as its answer")
+    }
+
+    fn request_ledger(
+        &mut self,
+        pid: Pid,
+        request: LedgerRequest,
+    ) -> Result<LedgerTicket, LedgerError> {
+        self.command(pid, |node, now| node.request_ledger(request, now))
     }
 }

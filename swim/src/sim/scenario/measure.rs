@@ -530,7 +530,7 @@ impl Measure {
                 .iter()
                 .map(|pid| (*pid, self.before[pid.0 as usize]))
                 .collect();
-            let budget = quiet_budget(cluster.node(well[0]).config(), well.len());
+            let budget = quiet_budget(cluster.node(well[0]).settings(), well.len());
             let found = checks::constant_cost(cluster, &before, began, &budget);
             self.out.violations.extend(found);
         }

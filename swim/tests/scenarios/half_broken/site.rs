@@ -129,7 +129,7 @@ impl Site {
         let Some(request) = self.requests.get(&pid).copied() else {
             return;
         };
-        let mut is_over = self.cluster.node(pid).is_lock_moving(request);
+        let mut is_over = self.cluster.node(pid).locks().is_moving(request);
         for update in self.cluster.take_news_of_lock(pid, request) {
             is_over |= matches!(update, LockUpdate::Lost { .. });
             if matches!(update, LockUpdate::Held { .. }) {

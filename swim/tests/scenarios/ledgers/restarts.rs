@@ -49,7 +49,7 @@ impl Worker {
             let has_exited = |cluster: &Cluster| *cluster.condition(agent) != Condition::Running;
             must(cluster, secs(10), "the agent exits", has_exited);
         }
-        if let Some(history) = cluster.node(agent).ledger_history("web") {
+        if let Some(history) = cluster.node(agent).ledgers().history("web") {
             self.history = history;
         }
         if stop == Stop::Kill {
@@ -264,7 +264,7 @@ fn an_interrupted_claim_neither_loses_nor_duplicates_the_ledger() {
             cluster.run_for(Duration::from_micros(100));
         }
         cluster.run_for(Duration::from_micros(400) * (step / 4));
-        let history = cluster.node(restarted).ledger_history("web");
+        let history = cluster.node(restarted).ledgers().history("web");
         unsettled += history.expect("it is attached").unsettled;
         let app_survives = match step % 4 {
             0 => {

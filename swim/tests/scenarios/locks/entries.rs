@@ -294,7 +294,8 @@ fn a_pause_and_the_target_of_a_move_survive_a_power_failure() {
     assert!(
         cluster
             .node(pids[2])
-            .is_lock_paused(last.unwrap(), cluster.clock(pids[2]))
+            .locks()
+            .is_paused(last.unwrap(), cluster.clock(pids[2]))
     );
 }
 

@@ -1,15 +1,15 @@
 //! The ledger of a lock.
 
-use muster_swim::LockLedgerError::{Full, Interrupted, Lost, NotHolder};
+use muster_swim::LedgerError::{Interrupted, LockLedgerLost, NotHolder, TooManyLocks};
 use muster_swim::LockLedgerRequest::{Delete, Read};
 use muster_swim::sim::{Cluster, Pid};
-use muster_swim::{LockLedgerError, LockLedgerRequest, Name, NewLock, Token, limits};
+use muster_swim::{LedgerError, LockLedgerRequest, Name, NewLock, Token, limits};
 
 use super::entries::{answer, formed, hold, power_failure};
 use super::{leads, new, read_for, until_held};
 use crate::support::*;
 
-type Answer = Result<Vec<u8>, LockLedgerError>;
+type Answer = Result<Vec<u8>, LedgerError>;
 
 const EMPTY: Answer = Ok(Vec::new());
 
@@ -120,7 +120,7 @@ fn a_ledger_is_lost_after_a_power_failure_until_it_is_written_or_deleted() {
     for (request, then) in [(write("2"), "2"), (Delete, "")] {
         power_failure(&mut cluster, &mut pids, secs(1));
         for pid in &pids {
-            assert_eq!(turn(&mut cluster, *pid, Read), Err(Lost));
+            assert_eq!(turn(&mut cluster, *pid, Read), Err(LockLedgerLost));
         }
         assert_eq!(turn(&mut cluster, pids[0], request), EMPTY);
         assert_eq!(turn(&mut cluster, pids[2], Read), Ok(then.into()));
@@ -186,7 +186,8 @@ fn a_full_table_refuses_a_new_ledger_and_names_the_oldest() {
         let ticket = cluster
             .use_lock_ledger(pids[0], (name(at), token), write("1"))
             .expect("it holds the lock");
-        let full = (at == limits::LOCK_LEDGERS).then(|| Full(vec![leads(), name(1), name(2)]));
+        let full =
+            (at == limits::LOCK_LEDGERS).then(|| TooManyLocks(vec![leads(), name(1), name(2)]));
         assert_eq!(
             answer(&mut cluster, |of| of.take_lock_ledger(pids[0], ticket)).err(),
             full
@@ -243,7 +244,7 @@ fn a_stored_ledger_is_not_read_after_a_later_one_is_lost() {
     assert_eq!(turn(&mut cluster, pids[1], write("new")), EMPTY);
     power_failure(&mut cluster, &mut pids[..4], secs(1));
     start_all(&mut cluster, &mut pids[4..]);
-    assert_eq!(turn(&mut cluster, pids[4], Read), Err(Lost));
+    assert_eq!(turn(&mut cluster, pids[4], Read), Err(LockLedgerLost));
 }
 
 #[test]
@@ -256,7 +257,7 @@ fn a_stopping_holder_does_not_store_a_copy_that_its_writer_can_outdate() {
     assert_eq!(ask(&mut cluster, pids[0], token, write("new")), EMPTY);
     power_failure(&mut cluster, &mut pids[..2], secs(1));
     start_all(&mut cluster, &mut pids[2..]);
-    assert_eq!(turn(&mut cluster, pids[2], Read), Err(Lost));
+    assert_eq!(turn(&mut cluster, pids[2], Read), Err(LockLedgerLost));
 }
 
 #[test]
@@ -270,7 +271,7 @@ fn a_snapshot_of_a_running_agent_has_no_ledger() {
     stop_all(&mut cluster, &pids);
     cluster.restore_disk(&cluster.launched(pids[0]).clone(), &snapshot);
     start_all(&mut cluster, &mut pids);
-    assert_eq!(turn(&mut cluster, pids[0], Read), Err(Lost));
+    assert_eq!(turn(&mut cluster, pids[0], Read), Err(LockLedgerLost));
 }
 
 #[test]
@@ -281,8 +282,8 @@ fn a_reader_waits_for_an_agent_that_is_back_later_than_its_own() {
     stop_all(&mut cluster, &pids[1..]);
     power_failure(&mut cluster, &mut pids[..1], secs(1));
     let name = cluster.launched(pids[1]).name.clone();
-    let silent = muster_swim::LedgerError::Silent(name);
-    assert_eq!(turn(&mut cluster, pids[0], Read), Err(silent.into()));
+    let silent = LedgerError::Silent(name);
+    assert_eq!(turn(&mut cluster, pids[0], Read), Err(silent));
     start_all(&mut cluster, &mut pids[1..]);
     assert_eq!(turn(&mut cluster, pids[0], Read), Ok("1".into()));
 }

@@ -191,7 +191,7 @@ impl Programs {
                         }
                         let until = cluster.world_time(pid, until);
                         let known = program.resumes.take().map(|(secret, _)| secret);
-                        let secret = cluster.node(pid).lock_secret(id).or(known);
+                        let secret = cluster.node(pid).locks().secret(id).or(known);
                         program.resumes = secret.map(|secret| (secret, until));
                         self.resumed += usize::from(std::mem::take(&mut program.is_resuming));
                         Note::Held {

@@ -24,7 +24,11 @@ fn acquire(cluster: &mut Cluster, pid: Pid) -> Holder {
     let Some(LockUpdate::Held { token, until, .. }) = next_news(cluster, pid, id, 300) else {
         panic!("the lock was not renewed");
     };
-    let secret = cluster.node(pid).lock_secret(id).expect("the lock is held");
+    let secret = cluster
+        .node(pid)
+        .locks()
+        .secret(id)
+        .expect("the lock is held");
     let until = cluster.world_time(pid, until);
     Holder {
         id,
@@ -141,7 +145,7 @@ fn a_pause_and_its_end_survive_an_immediate_crash_of_the_only_agent() {
             panic!("the lock is lost");
         };
         (holder.id, holder.until) = (lock, cluster.world_time(pid, until));
-        let paused = cluster.node(pid).paused_locks(cluster.clock(pid));
+        let paused = cluster.node(pid).locks().paused(cluster.clock(pid));
         assert_eq!(!paused.is_empty(), is_paused);
     }
 }

@@ -82,7 +82,7 @@ fn the_most_locks_outlast_a_failover_and_a_handover_and_a_watcher_sees_each_rele
         cluster.lock(*pid, tenant(number + 1)).unwrap();
     }
     cluster.lock(watcher, tenant(limits::LOCKS)).unwrap();
-    cluster.watch_locks(watcher, true);
+    cluster.watch_locks(watcher, Some(std::time::Duration::ZERO));
     programs.run(&mut cluster, 500);
     assert_eq!(programs.refused, [LockError::TooManyLocks]);
 

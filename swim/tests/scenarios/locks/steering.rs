@@ -179,7 +179,8 @@ fn an_ineligible_waiter_is_no_target_of_a_move_or_a_drain() {
         !race
             .cluster
             .node(race.pids[0])
-            .is_lock_moving(race.ids[0].unwrap())
+            .locks()
+            .is_moving(race.ids[0].unwrap())
     );
 }
 
@@ -294,7 +295,7 @@ fn a_member_that_missed_the_end_of_a_pause_does_not_bring_it_back() {
         race.cluster.node(race.pids[1]),
         race.cluster.clock(race.pids[1]),
     );
-    assert_eq!(node.paused_locks(now), []);
+    assert_eq!(node.locks().paused(now), []);
 }
 
 #[test]

@@ -87,7 +87,8 @@ impl Race {
     fn is_moving(&self, at: usize) -> bool {
         self.cluster
             .node(self.pids[at])
-            .is_lock_moving(self.ids[at])
+            .locks()
+            .is_moving(self.ids[at])
     }
 
     fn publish(&mut self, at: usize, token: Token) {
@@ -151,11 +152,12 @@ fn the_later_token_of_another_lock_does_not_unlist_the_holders_endpoint() {
 fn a_member_that_has_failed_yields_to_later_waiters_and_all_learn_why() {
     let mut race = Race::new();
     let (watcher, first) = (race.pids[3], race.token);
-    race.cluster.watch_locks(watcher, true);
+    race.cluster
+        .watch_locks(watcher, Some(std::time::Duration::ZERO));
     race.fail();
     assert_eq!(race.release(0), Some(1));
     for pid in [watcher, race.pids[4]] {
-        let ending = race.cluster.node(pid).lock_ending(first);
+        let ending = race.cluster.node(pid).locks().ending(first);
         assert!(matches!(ending, Some(LockEnding::Failed(of)) if of.detail == "HTTP 500"));
     }
     race.ids[0] = race.wait(0);
@@ -215,7 +217,7 @@ fn a_drain_stops_no_holder_for_a_program_that_does_not_wait() {
     for pid in [pids[0], pids[2]].repeat(3) {
         cluster.lock(pid, new(Some(0))).unwrap();
         assert_eq!(read_for(&mut cluster, &pids, 500), []);
-        assert!(!cluster.node(pids[1]).is_lock_moving(held));
+        assert!(!cluster.node(pids[1]).locks().is_moving(held));
     }
 }
 

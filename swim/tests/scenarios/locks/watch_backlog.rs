@@ -22,8 +22,7 @@ fn changes_after(names: impl Iterator<Item = String>) -> Vec<(String, bool)> {
     cluster.run_for(secs(5));
     let (holder, watcher, pause) = (pids[1], pids[4], secs(20));
     let began = cluster.now();
-    cluster.pace_lock_watch(watcher, pause);
-    cluster.watch_locks(watcher, true);
+    cluster.watch_locks(watcher, Some(pause));
     cluster.run_for(ms(300));
     for name in names {
         let id = acquire(&mut cluster, holder, &name);

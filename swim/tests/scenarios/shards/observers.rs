@@ -153,7 +153,7 @@ fn a_call_reaches_the_owning_worker_and_never_begins_after_a_release() {
         let target = target(world, shard);
         match call(world, target).pop() {
             Some(CallUpdate::Offered { consumer, offer }) => {
-                assert_eq!(world.cluster.node(pid).called_shard(offer.id), Some(shard));
+                assert_eq!(world.cluster.node(pid).calls().shard(offer.id), Some(shard));
                 (consumer, offer.id)
             }
             other => panic!("{other:?}"),

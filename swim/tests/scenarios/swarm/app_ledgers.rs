@@ -112,7 +112,7 @@ impl AppLedgers {
     fn add_worker(&mut self, pid: Pid, cluster: &mut Cluster) {
         if let Some(lineage) = lineage(cluster, pid)
             && cluster.attach(pid, APP).is_ok()
-            && let Some(history) = cluster.node(pid).ledger_history(APP)
+            && let Some(history) = cluster.node(pid).ledgers().history(APP)
         {
             let (id, job) = (
                 history.app_id.expect("it is attached"),
@@ -149,7 +149,7 @@ impl AppLedgers {
         if is_foreign || self.dice.chance(0.01) {
             return false;
         }
-        if let Some(history) = cluster.node(worker.pid).ledger_history(APP) {
+        if let Some(history) = cluster.node(worker.pid).ledgers().history(APP) {
             assert_eq!(history.app_id, Some(worker.id), "an app keeps its ID");
             worker.history = history;
         }
@@ -210,7 +210,14 @@ impl AppLedgers {
                             .then(|| cluster.drop_ledger(pid, pick(id))),
                     )
                 }
-                Some(Ok(LedgerAnswer::Written { .. } | LedgerAnswer::Dropped) | Err(_)) => continue,
+                Some(
+                    Ok(
+                        LedgerAnswer::Written { .. }
+                        | LedgerAnswer::Dropped
+                        | LedgerAnswer::OfLock(_),
+                    )
+                    | Err(_),
+                ) => continue,
             };
             self.takers
                 .extend(next.into_iter().map(|ticket| (pid, began_in, ticket)));

@@ -4,8 +4,8 @@
 
 use muster_swim::sim::{Cluster, Condition, Dice, Pid};
 use muster_swim::{
-    LedgerTicket, Lineage, LockId, LockLedgerError, LockLedgerRequest, LockUpdate, Name, NewLock,
-    Time, Token,
+    LedgerError, LedgerTicket, Lineage, LockId, LockLedgerRequest, LockUpdate, Name, NewLock, Time,
+    Token,
 };
 
 use crate::support::*;
@@ -19,7 +19,7 @@ struct Access {
     is_read: bool,
     /// What was written or read. A deletion writes an empty value.
     value: Vec<u8>,
-    result: Option<Result<(), LockLedgerError>>,
+    result: Option<Result<(), LedgerError>>,
 }
 
 struct Master {
@@ -207,7 +207,7 @@ impl Masters {
         let since = &self.log[last..at];
         let mut unknown = since
             .iter()
-            .filter(|of| !of.is_read && of.result != Some(Err(LockLedgerError::NotHolder)));
+            .filter(|of| !of.is_read && of.result != Some(Err(LedgerError::NotHolder)));
         let is_current = !access.is_read
             || since[0].value == access.value
             || unknown.any(|of| of.value == access.value);

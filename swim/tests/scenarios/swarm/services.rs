@@ -67,7 +67,7 @@ pub(super) fn change(swarm: &mut Swarm, dice: &mut Dice) {
                 4 => cluster
                     .update_service(pid, &app, &checked("web", 81))
                     .is_ok(),
-                5 if cluster.node(pid).registration(&app).is_some() => {
+                5 if cluster.node(pid).services().registration(&app).is_some() => {
                     cluster.set_maintenance(pid, dice.chance(0.2));
                     let mut web = detailed("web", 80);
                     web.initial_health
@@ -96,7 +96,7 @@ pub(super) fn check(swarm: &mut Swarm) {
         let node = cluster.node(*pid);
         node.apps()
             .running()
-            .filter(|(app, _)| node.registration(app).is_some())
+            .filter(|(app, _)| node.services().registration(app).is_some())
             .count()
     };
     assert_eq!(
@@ -154,7 +154,9 @@ pub(super) fn check(swarm: &mut Swarm) {
                     *pid = next;
                 }
             }
-            current.retain(|pid| cluster.node(*pid).catalog_state() != CatalogState::Complete);
+            current.retain(|pid| {
+                cluster.node(*pid).services().catalog_state() != CatalogState::Complete
+            });
         }
         assert_eq!(current, [], "all catalogs are complete");
     }
@@ -187,8 +189,8 @@ impl Copies {
             }
             if let Some(copy) = self.0.get(&pid) {
                 let node = cluster.node(pid);
-                let whole = |name: &str| Some((name.to_owned(), node.service(name)?));
-                let expected: BTreeMap<_, _> = node.service_names().filter_map(whole).collect();
+                let whole = |name: &str| Some((name.to_owned(), node.services().get(name)?));
+                let expected: BTreeMap<_, _> = node.services().names().filter_map(whole).collect();
                 assert_eq!(*copy, expected, "the copy of {pid:?}");
             }
         }

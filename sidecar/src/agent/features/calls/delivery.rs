@@ -7,7 +7,7 @@ use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
 
-use muster_swim::{ConsumerId, Name, Offer, OfferId, Time};
+use muster_swim::{Binding, CallRequest, ConsumerId, Name, Offer, OfferId, Time};
 
 use super::{Attending, Calls};
 use crate::agent::command_error::CommandError;
@@ -63,7 +63,7 @@ impl Delivery {
 
     pub(super) fn undo(&self, offer: OfferId, handle: &Handle, now: Time) {
         if self.take(offer) {
-            handle.change(|node| node.undo_begin_call(offer, now));
+            _ = handle.change(|node| node.request_call(CallRequest::UndoBegin(offer), now));
         }
     }
 
@@ -108,7 +108,10 @@ pub(super) fn begin(consumer: ConsumerId, offer: Offer, calls: &Calls) {
     // The window starts before the time that the node compares with the deadline.
     let ends = since_boot() + WINDOW;
     let now = handle.clock().now();
-    if handle.change(|node| node.begin_call(offer.id, now)).is_ok() {
+    if handle
+        .change(|node| node.request_call(CallRequest::Begin(offer.id), now))
+        .is_ok()
+    {
         delivery.begun.set(Some((offer.id, ends)));
         delivery.may_be_read.set(false);
         consumer.beginning = Some(offer);
@@ -132,7 +135,7 @@ impl Calls {
                     begun: Cell::new(None),
                     may_be_read: Cell::new(false),
                 });
-                let id = handle.change(|node| node.attend(&topic, 1, now));
+                let id = handle.change(|node| node.attend(&topic, Binding::Member, 1, now));
                 let attending = calls.register_consumer(id, Some(Rc::clone(&delivery)), None);
                 Ok((attending, delivery))
             })

@@ -174,7 +174,7 @@ impl HistoryKeeper {
     /// Records that a dismissed service or group is in use again, so that its next outage counts.
     fn end_dismissals(&self) {
         let dormant: Vec<Dormant> = self.recorder().store.troubles.dormant().cloned().collect();
-        let groups = LazyCell::new(|| self.handle.read(Node::shard_stats).groups);
+        let groups = LazyCell::new(|| self.handle.read(|node| node.shards().stats()).groups);
         for subject in dormant {
             let mut record = own_report(
                 Kind::Resolved,
@@ -232,9 +232,9 @@ impl HistoryKeeper {
 
     /// A record for each condition that holds now.
     fn holding(&self, node: &Node, now: Time) -> Vec<Record> {
-        let (me, stats) = (node.identity().name, node.shard_stats());
+        let (me, stats) = (node.identity().name, node.shards().stats());
         let mut all = self.services_down(node, now);
-        for (name, waiters) in node.vacant_locks(now) {
+        for (name, waiters) in node.locks().vacant(now) {
             let mut record = own_report(Kind::Condition(Condition::LockVacant), &me);
             (record.lock, record.count) = (Some(name.to_string()), Some(waiters as u64));
             all.push(record);
@@ -319,14 +319,14 @@ impl HistoryKeeper {
         if record.lock.is_some() {
             let is_in_use = |name| {
                 self.handle
-                    .read(|node| node.is_lock_in_use(&name, self.handle.clock().now()))
+                    .read(|node| node.locks().is_in_use(&name, self.handle.clock().now()))
             };
             return match Name::new(name).is_ok_and(is_in_use) {
                 true => Some(Cause::Recovered),
                 false => is_settled.then_some(Cause::Withdrawn),
             };
         }
-        let stats = self.handle.read(Node::shard_stats);
+        let stats = self.handle.read(|node| node.shards().stats());
         let is_old = parse_time(&record.time).is_some_and(|at| wall().abs_diff(at) > GROUP_KEPT);
         match stats
             .groups
@@ -402,7 +402,7 @@ impl HistoryKeeper {
                 .lock
                 .as_deref()
                 .and_then(|name| Name::new(name).ok());
-            let token = lock.and_then(|lock| self.handle.read(|node| node.lock_token(&lock)));
+            let token = lock.and_then(|lock| self.handle.read(|node| node.locks().token(&lock)));
             token.map(|token| token.0) == blocked.token
         };
         let jobs = troubles

@@ -6,7 +6,9 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant, SystemTime};
 
-use muster_swim::{Name, Node, OfferId, RecordsMessage, State, ViewPosition, limits};
+use muster_swim::{
+    Name, Node, OfferId, RecordsMessage, RecordsRequest, State, ViewPosition, limits,
+};
 use serde::{Deserialize, Serialize};
 use smol::channel::{Sender, bounded};
 
@@ -306,9 +308,9 @@ impl Voter {
             clock: SenderClock::of(&reports),
             reports: reports.lines.into_iter().map(str::to_owned).collect(),
         });
-        keeper
-            .handle
-            .change_soon(move |node, now| node.request_records(&to, body.into_bytes(), now));
+        keeper.handle.change_soon(move |node, now| {
+            node.request_records(RecordsRequest::Ask(to, body.into_bytes()), now)
+        });
     }
 }
 
@@ -347,7 +349,7 @@ fn to_json(message: &impl Serialize) -> String {
 fn send_response(keeper: &HistoryKeeper, to: OfferId, body: String, now: muster_swim::Time) {
     keeper
         .handle
-        .change(|node| node.send_records(to, body.into_bytes(), now));
+        .change(|node| node.request_records(RecordsRequest::Respond(to, body.into_bytes()), now));
 }
 
 fn respond(keeper: &HistoryKeeper, request: &[u8]) -> Option<String> {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use muster_client::shapes::{LockAction, LockRun, MissedRun};
 use muster_swim::{
-    Failure, FailureKind, LockEntry, LockEntryKind, Name, Node, RunOutcome, Token, limits,
+    Failure, FailureKind, LockEntry, LockEntryKind, Name, RunOutcome, Token, limits,
 };
 
 use super::HistoryKeeper;
@@ -20,19 +20,17 @@ pub(super) struct LockEntries {
 }
 
 impl LockEntries {
-    pub(super) fn deliver(&mut self, keeper: &HistoryKeeper) {
-        while let Some(entry) = keeper.handle.change(Node::poll_committed_entry) {
-            let Some(kind) = kind_of(&entry.kind) else {
-                continue;
-            };
-            let record = match shapes::lock_run(&entry) {
-                Some(run) => Some(self.of_run(kind, run, &entry)),
-                None => shapes::lock_action(&entry).and_then(|of| of_action(kind, of, &entry)),
-            };
-            if let Some(mut record) = record {
-                (record.lock, record.user) = (Some(entry.lock.to_string()), entry.user);
-                keeper.recorder().add(&record);
-            }
+    pub(super) fn record(&mut self, entry: LockEntry, keeper: &HistoryKeeper) {
+        let Some(kind) = kind_of(&entry.kind) else {
+            return;
+        };
+        let record = match shapes::lock_run(&entry) {
+            Some(run) => Some(self.of_run(kind, run, &entry)),
+            None => shapes::lock_action(&entry).and_then(|of| of_action(kind, of, &entry)),
+        };
+        if let Some(mut record) = record {
+            (record.lock, record.user) = (Some(entry.lock.to_string()), entry.user);
+            keeper.recorder().add(&record);
         }
     }
 

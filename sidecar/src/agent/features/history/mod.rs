@@ -18,7 +18,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use muster_client::shapes::{History, HistoryGap};
-use muster_swim::{MemberInfo, Node, Quorum, State};
+use muster_swim::{LockEntry, MemberInfo, Node, Quorum, State};
 
 use self::absentees::Absentees;
 use self::conditions::Conditions;
@@ -111,7 +111,13 @@ impl HistoryKeeper {
         if self.is_started.get() {
             self.exchange.borrow_mut().deliver(self);
             self.absentees.borrow_mut().deliver(self);
-            self.lock_entries.borrow_mut().deliver(self);
+        }
+    }
+
+    /// Records an entry about a lock that this voter has seen committed.
+    pub(super) fn record_lock_entry(&self, entry: LockEntry) {
+        if self.is_started.get() {
+            self.lock_entries.borrow_mut().record(entry, self);
         }
     }
 

@@ -31,7 +31,7 @@ impl Risks {
         if now.since(self.reviewed) < REVIEW {
             return;
         }
-        let locks = node.locks_without_eligible_waiter(now).into_iter();
+        let locks = node.locks().without_eligible_waiter(now).into_iter();
         let locks =
             locks.map(|(lock, members)| problems::of_ineligible_standbys(lock.as_str(), &members));
         let services = catalog.services().filter_map(|service| {

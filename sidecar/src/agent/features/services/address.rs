@@ -3,7 +3,7 @@
 
 use std::net::IpAddr;
 
-use muster_swim::{AppHealth, CheckResult, Node, Thresholds};
+use muster_swim::{AppHealth, CheckResult, Node, ServiceRequest, Thresholds};
 use smol::Timer;
 
 use super::Services;
@@ -38,7 +38,10 @@ pub(super) async fn run(to: Reporter, host: Host) -> Option<()> {
 impl Services {
     /// Publishes the address at which a check of the app's host name has passed.
     pub(crate) async fn confirm_address(&self, app: &str, address: IpAddr) -> Option<()> {
-        let service = self.handle.read(|node| node.registration(app))?.service;
+        let service = self
+            .handle
+            .read(|node| node.services().registration(app))?
+            .service;
         let host = Host::parse(service.details.host.as_deref()?)?;
         let is_new = service.address != Some(address) && is_usable(&host, address);
         // A client that runs the check may have another resolver, or report a false address.
@@ -50,7 +53,7 @@ impl Services {
 async fn publish(services: &Services, app: &str, host: &Host, found: Vec<IpAddr>) -> Option<()> {
     let (app, host) = (app.to_owned(), host.clone());
     let update = move |node: &mut Node, now| {
-        let Some(mut registration) = node.registration(&app) else {
+        let Some(mut registration) = node.services().registration(&app) else {
             return Ok(());
         };
         let service = &mut registration.service;
@@ -58,7 +61,13 @@ async fn publish(services: &Services, app: &str, host: &Host, found: Vec<IpAddr>
         let address = address.first().copied();
         let is_same_name = service.details.host.as_deref().and_then(Host::parse) == Some(host);
         match std::mem::replace(&mut service.address, address) != address && is_same_name {
-            true => node.update_service(&app, &registration, now),
+            true => node.request_service(
+                ServiceRequest::Update {
+                    app: &app,
+                    registration: &registration,
+                },
+                now,
+            ),
             false => Ok(()),
         }
     };

@@ -221,11 +221,12 @@ impl Checker {
     /// other members have said so.
     fn was_listed(&self) -> Option<bool> {
         self.to.services.handle.read(|node| {
-            if node.catalog_state() == CatalogState::Synchronizing {
+            if node.services().catalog_state() == CatalogState::Synchronizing {
                 return None;
             }
-            let service = node.registration(&self.to.app)?.service.name.clone();
-            let (me, endpoints) = (node.identity().name, node.service(&service)?.endpoints);
+            let service = node.services().registration(&self.to.app)?.service;
+            let endpoints = node.services().get(&service.name)?.endpoints;
+            let me = node.identity().name;
             let mut own = endpoints
                 .iter()
                 .filter(|one| one.member == me && *one.app == *self.to.app);

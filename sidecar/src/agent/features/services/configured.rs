@@ -67,7 +67,7 @@ impl Configured {
         }
         let theirs = attached
             .iter()
-            .filter_map(|app| Some(node.registration(app)?.service.size()));
+            .filter_map(|app| Some(node.services().registration(app)?.service.size()));
         match theirs
             .chain(services.iter().map(|spec| spec.service.size()))
             .sum()

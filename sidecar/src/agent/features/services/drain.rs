@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use muster_swim::{Node, Time};
+use muster_swim::Drain;
 use smol::lock::{Mutex, MutexGuard};
 
 use super::ServiceFailure;
@@ -22,25 +22,6 @@ const APPS_BYTES: u64 = 64 * 1024;
 
 /// What the file contains if the locks are drained too. Earlier releases only see that it exists.
 const LOCKS: &[u8] = b"locks\n";
-
-/// A change of whether this member is drained.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Drain {
-    Off,
-    /// Endpoints and shards. Locks stay as they are.
-    On,
-    WithLocks,
-}
-
-impl Drain {
-    pub(super) fn apply(self, node: &mut Node, now: Time) {
-        match self {
-            Drain::Off => node.set_draining(false, now),
-            Drain::On => node.set_draining(true, now),
-            Drain::WithLocks => node.drain_locks(now),
-        }
-    }
-}
 
 pub(super) struct File {
     path: PathBuf,

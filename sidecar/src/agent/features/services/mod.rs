@@ -29,8 +29,8 @@ use std::time::Duration;
 
 use muster_client::shapes::EndpointRun;
 use muster_swim::{
-    App, AppError, Attachment, CatalogState, Ending, Name, Node, Registration, ServiceError,
-    ServiceUpdate, Time,
+    App, AppError, Attachment, CatalogState, Drain, Ending, Name, Node, Registration, ServiceError,
+    ServiceRequest, ServiceUpdate, Time,
 };
 use smol::Task;
 use smol::channel::Sender;
@@ -38,7 +38,6 @@ use smol::channel::Sender;
 pub(crate) use self::address::candidates as address_candidates;
 use self::checks::Checks;
 use self::configured::Configured;
-pub(crate) use self::drain::Drain;
 use self::members::Members;
 pub(crate) use self::plan::{is_local, local_or_loopback};
 use self::recent::{Healths, Recent};
@@ -215,8 +214,11 @@ impl Services {
     pub(super) fn deliver(&self) {
         let (handle, mut runs) = (&self.handle, self.runs.borrow_mut());
         runs.review_vanished(handle);
-        let updates = std::iter::from_fn(|| handle.change(Node::poll_service_update));
-        let (updates, state): (Vec<_>, _) = (updates.collect(), handle.read(Node::catalog_state));
+        let updates = std::iter::from_fn(|| handle.change(Node::poll_service));
+        let (updates, state): (Vec<_>, _) = (
+            updates.collect(),
+            handle.read(|node| node.services().catalog_state()),
+        );
         if !updates.is_empty() || state != self.state().catalog_state {
             self.state().catalog_state = state;
             runs.follow(&updates, state, handle);
@@ -247,7 +249,7 @@ impl Services {
     pub(crate) fn start(&self, settings: &Settings, saved: SavedServices, is_embedded: bool) {
         let (drain, drained_apps) = (saved.drain, Rc::new(saved.drained_apps));
         self.handle
-            .change_soon(move |node, now| drain.apply(node, now));
+            .change_soon(move |node, now| node.set_drain(drain, now));
         self.handle
             .change(|node| node.track_member_changes(settings.consul_http.is_some()));
         *self.state() = State {
@@ -285,10 +287,12 @@ impl Services {
             grace
         };
         state.members.set_grace(grace);
-        self.handle
-            .change_soon(move |node, now| node.set_restart_grace(own_grace, now));
-        self.handle
-            .change_soon(move |node, now| node.open_catalog(grace, now));
+        self.handle.change_soon(move |node, now| {
+            _ = node.request_service(ServiceRequest::SetRestartGrace(own_grace), now)
+        });
+        self.handle.change_soon(move |node, now| {
+            _ = node.request_service(ServiceRequest::OpenCatalog(grace), now)
+        });
         if let Some(configured) = &mut state.configured {
             configured.set(settings.services.clone());
         }
@@ -397,18 +401,24 @@ impl Services {
         let update = move |node: &mut Node, now| {
             let (service, known) = (
                 &mut registration.service,
-                node.registration(&app).map(|of| of.service),
+                node.services().registration(&app).map(|of| of.service),
             );
             if let Some(known) = known
                 .filter(|of| of.details.host.is_some() && of.details.host == service.details.host)
             {
                 service.address = known.address;
-                let resolved = node.check_state(&app, address::CHECK.0);
+                let resolved = node.services().check_state(&app, address::CHECK.0);
                 registration
                     .initial_health
                     .extend(resolved.map(|(health, _)| (address::CHECK.0.to_owned(), health)));
             }
-            node.update_service(&app, &registration, now)
+            node.request_service(
+                ServiceRequest::Update {
+                    app: &app,
+                    registration: &registration,
+                },
+                now,
+            )
         };
         self.change_service(update).await?;
         if let Some(checks) = &mut serving.checks {
@@ -445,7 +455,15 @@ impl Services {
                 None => None,
             };
             services
-                .change_service(move |node, now| node.drain_app(&app, is_draining, now))
+                .change_service(move |node, now| {
+                    node.request_service(
+                        ServiceRequest::Drain {
+                            app: &app,
+                            is_draining,
+                        },
+                        now,
+                    )
+                })
                 .await
         })
         .await
@@ -490,7 +508,7 @@ impl Services {
             };
             services
                 .change_service(move |node, now| {
-                    drain.apply(node, now);
+                    node.set_drain(drain, now);
                     Ok(())
                 })
                 .await

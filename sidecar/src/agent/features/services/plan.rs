@@ -61,7 +61,7 @@ impl probe::Route for CheckRoute<'_> {
             return found;
         }
         self.to.services.handle.read(|node| {
-            let current = node.registration(&self.to.app);
+            let current = node.services().registration(&self.to.app);
             let current = current.and_then(|registration| registration.service.address);
             let member = node.identity().addr.ip();
             let usable = address::candidates(&self.plan.host, &found, current, member);

@@ -2,7 +2,7 @@
 
 use std::convert::Infallible;
 
-use muster_swim::{AppHealth, Attachment, CheckResult, Node};
+use muster_swim::{AppHealth, Attachment, CheckResult, Node, ServiceRequest};
 use smol::channel::Sender;
 
 use super::super::apps::fit_note;
@@ -36,7 +36,13 @@ impl Reporter {
             id,
         } = self.clone();
         let report = move |node: &mut Node, now| {
-            node.report_named_check((&app, &id), attachment, &result, now)
+            let check = ServiceRequest::Check {
+                app: &app,
+                attachment,
+                check: &id,
+                result: &result,
+            };
+            node.request_service(check, now)
         };
         services.change_service(report).await?;
         Ok(self.show(output))
@@ -46,7 +52,7 @@ impl Reporter {
     pub(super) fn show(&self, output: Option<&str>) -> Option<AppHealth> {
         let services = &self.services;
         let state = services.handle.read(|node| {
-            let (health, note) = node.check_state(&self.app, &self.id)?;
+            let (health, note) = node.services().check_state(&self.app, &self.id)?;
             Some((health, fit_note(output.unwrap_or(note)).into_owned()))
         });
         let health = state.as_ref().map(|(health, _)| *health);

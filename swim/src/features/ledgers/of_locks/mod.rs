@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use super::message::{Refusal, Request, Response, decode, encode};
 use super::writer::check_size;
-use super::{LedgerError, LedgerId, LedgerTicket, Ledgers};
+use super::{LedgerAnswer, LedgerError, LedgerId, LedgerTicket, Ledgers};
 use crate::agreed_state::Lineage;
 use crate::agreement::Ticket;
 use crate::base::{CallOutcome, Time, Timers, Token, limits};
@@ -30,9 +30,9 @@ use stored::Restored;
 pub use stored::StoredLedgersError;
 #[cfg(test)]
 pub(super) use stored::stored_sample;
-pub use types::{LockLedgerError, LockLedgerRequest};
+pub use types::LockLedgerRequest;
 
-type Answer = Result<Vec<u8>, LockLedgerError>;
+type Answer = Result<Vec<u8>, LedgerError>;
 
 /// How much later than this one the other agents of a restart may be back.
 const RESTART_SPREAD: Duration = Duration::from_secs(30);
@@ -161,16 +161,16 @@ impl LockLedgers {
         (lock, token, holds): (Name, Token, bool),
         request: LockLedgerRequest,
         cx: &mut FeatureContext<'_>,
-    ) -> Result<LedgerTicket, LockLedgerError> {
+    ) -> Result<LedgerTicket, LedgerError> {
         if let LockLedgerRequest::Write { body, copies } = &request {
             check_size(body, *copies)?;
         }
         self.store.check_running(cx)?;
         if !holds {
-            return Err(LockLedgerError::NotHolder);
+            return Err(LedgerError::NotHolder);
         }
         if self.queues.values().map(VecDeque::len).sum::<usize>() >= limits::LEDGER_WRITES {
-            return Err(LedgerError::Busy.into());
+            return Err(LedgerError::Busy);
         }
         let ticket = LedgerTicket(self.store.next());
         self.queues
@@ -184,7 +184,7 @@ impl LockLedgers {
             ));
         self.advance(&lock, cx);
         self.follow_store(cx);
-        Ok(ticket)
+        Ok(public_ticket(ticket))
     }
 
     /// The lock and the token of the next answer.
@@ -198,7 +198,7 @@ impl LockLedgers {
         &mut self,
         holds: bool,
         stats: &mut Stats,
-    ) -> Option<(LedgerTicket, Answer)> {
+    ) -> Option<(LedgerTicket, Result<LedgerAnswer, LedgerError>)> {
         let (operation, answer) = self.answers.pop_front()?;
         let answer = if holds {
             answer
@@ -211,7 +211,10 @@ impl LockLedgers {
             (Ok(_), LockLedgerRequest::Write { .. }) => stats.ledgers_written += 1,
             (Ok(_), LockLedgerRequest::Delete) => {}
         }
-        Some((operation.ticket, answer))
+        Some((
+            public_ticket(operation.ticket),
+            answer.map(LedgerAnswer::OfLock),
+        ))
     }
 
     /// The number of ledgers that this member has written or holds.
@@ -275,4 +278,10 @@ fn id_of(lock: &Name, record: &LedgerRecord) -> LedgerId {
         attachment: Attachment(record.number),
         name: lock.clone(),
     }
+}
+
+/// Tickets are also versions, which each store numbers by itself. The top bit keeps those of the
+/// two stores apart.
+fn public_ticket(ticket: LedgerTicket) -> LedgerTicket {
+    LedgerTicket(ticket.0 | 1 << 63)
 }

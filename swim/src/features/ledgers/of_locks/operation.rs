@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::closing::{Closing, Found};
-use super::{Answer, LockLedgerError, LockLedgerRequest, id_of};
+use super::{Answer, LockLedgerRequest, id_of};
 use crate::agreed_state::View;
 use crate::agreement::Ticket;
 use crate::base::{CallOutcome, Time, Token};
@@ -136,10 +136,10 @@ impl Operation {
     }
 
     /// The error if its token no longer holds the lock.
-    pub(super) fn lock_ended(&self) -> LockLedgerError {
+    pub(super) fn lock_ended(&self) -> LedgerError {
         match self.may_be_visible && self.request != LockLedgerRequest::Read {
-            true => LockLedgerError::Interrupted,
-            false => LockLedgerError::NotHolder,
+            true => LedgerError::Interrupted,
+            false => LedgerError::NotHolder,
         }
     }
 
@@ -169,7 +169,7 @@ impl Operation {
             Step::Close(closing) => match closing.advance(store, cx) {
                 Found::Copy(copy) => self.replace(Some(copy), store, cx),
                 Found::Lost if self.request == LockLedgerRequest::Read => {
-                    Progress::Done(Err(LockLedgerError::Lost))
+                    Progress::Done(Err(LedgerError::LockLedgerLost))
                 }
                 Found::Lost => self.replace(None, store, cx),
                 Found::NotYet => wait,
@@ -203,7 +203,7 @@ impl Operation {
             Step::Close(closing) => closing.obstacle(),
             Step::Start(_) | Step::LookUp(_) | Step::Commit(..) => LedgerError::NoQuorum,
         };
-        Some(Progress::Done(Err(error.into())))
+        Some(Progress::Done(Err(error)))
     }
 
     fn go_to(&mut self, step: Step) -> Progress {
@@ -325,7 +325,7 @@ impl Operation {
                 opened.remove(&self.lock);
                 self.go_to(Step::Start(cx.now + RETRY_DELAY))
             }
-            Err(error) => Progress::Done(Err(error.into())),
+            Err(error) => Progress::Done(Err(error)),
         }
     }
 
@@ -354,7 +354,7 @@ impl Operation {
             }
             RecordAnswer::Full(oldest) => {
                 self.discard_new(store, cx);
-                Progress::Done(Err(LockLedgerError::Full(oldest)))
+                Progress::Done(Err(LedgerError::TooManyLocks(oldest)))
             }
             // An earlier attempt may have been committed, so the new ledger stays.
             RecordAnswer::NotHolder => Progress::Done(Err(self.lock_ended())),

@@ -23,7 +23,7 @@ use crate::members::Name;
 /// Set in the request number of a resumable lock. Other request numbers are easy to guess.
 pub(super) const RESUMABLE: u64 = 1 << 63;
 
-/// What the holder of a lock presents to [resume](crate::Node::resume_lock) it. Its text form is
+/// What the holder of a lock presents to [resume](crate::LockResumption::Now) it. Its text form is
 /// safe in a URL. Unlike the token, it must not be shown to other programs.
 ///
 /// ```

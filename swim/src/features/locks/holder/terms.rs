@@ -13,7 +13,7 @@ use crate::features::locks::message::{Reason, Refusal, Response, Terms};
 use crate::features::locks::order::FAILURE_REMEMBERED;
 use crate::members::Name;
 
-/// How a program wants its lock to pass on; see [`Node::lock_with`](crate::Node::lock_with).
+/// How a program wants its lock to pass on; see [`Node::lock`](crate::Node::lock).
 ///
 /// ```
 /// let mut options = muster_swim::LockOptions::default();
@@ -32,8 +32,8 @@ pub struct LockOptions {
     /// How long after its timeout it still waits for the coordinator's first answer, if that is
     /// above a second. The answer may be a grant, for which other requests have been refused.
     pub answer_timeout: Duration,
-    /// Whether it will [begin a run](crate::Node::begin_run). Behind another such request, the
-    /// answer waits until that has its run committed, or gives up the lock.
+    /// Whether it will [begin a run](crate::LockOperation::BeginRun). Behind another such request,
+    /// the answer waits until that has its run committed, or gives up the lock.
     pub is_cron: bool,
 }
 

@@ -101,11 +101,12 @@ impl Run {
     fn listed_at(&self, at: usize) -> Option<usize> {
         let node = self.cluster.node(self.hosts[at].pid);
         let endpoints = node
-            .service("web")
+            .services()
+            .get("web")
             .map(|of| of.endpoints)
             .unwrap_or_default();
         let count = endpoints.iter().filter(|one| one.is_listed).count();
-        (count > 0 || node.catalog_state() == CatalogState::Complete).then_some(count)
+        (count > 0 || node.services().catalog_state() == CatalogState::Complete).then_some(count)
     }
 
     pub(super) fn is_service_complete(&self) -> bool {

@@ -127,7 +127,7 @@ impl Program {
                 let node = cluster.node(pid);
                 self.hold = Some(Hold {
                     token: *token,
-                    secret: node.lock_secret(*lock),
+                    secret: node.locks().secret(*lock),
                     renewed: cluster.now(),
                     until: cluster.world_time(pid, *until),
                     grace: node.grace_of(*lease),
@@ -188,7 +188,7 @@ impl Run {
             let is_candidate = program.is_candidate();
             let is_moving = program
                 .request
-                .is_some_and(|(pid, id)| cluster.node(pid).is_lock_moving(id));
+                .is_some_and(|(pid, id)| cluster.node(pid).locks().is_moving(id));
             if let Some(hold) = &mut program.hold {
                 if is_moving && hold.releases_at.is_none() {
                     let stops_in = self.leadership.stops_in.filter(|_| is_candidate);

@@ -40,7 +40,11 @@ impl Run {
         );
         self.set_pause(secs(0));
         let pid = self.hosts[holder].pid;
-        let paused = self.cluster.node(pid).paused_locks(self.cluster.clock(pid));
+        let paused = self
+            .cluster
+            .node(pid)
+            .locks()
+            .paused(self.cluster.clock(pid));
         assert!(paused.iter().all(|of| of.0 != leader()), "{paused:?}");
     }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-use muster_swim::{AppHealth, Node};
+use muster_swim::{AppHealth, Node, ServiceRequest};
 
 use super::super::{Services, Serving, Start};
 use super::file::Contents;
@@ -229,7 +229,15 @@ impl Entries {
                 let entry = self.entry(services, &app)?;
                 let is_on = reason.is_some();
                 services
-                    .change_service(move |node, now| node.drain_app(&app, is_on, now))
+                    .change_service(move |node, now| {
+                        node.request_service(
+                            ServiceRequest::Drain {
+                                app: &app,
+                                is_draining: is_on,
+                            },
+                            now,
+                        )
+                    })
                     .await?;
                 entry.maintenance = reason;
                 entry.show_maintenance(services);
@@ -241,9 +249,9 @@ impl Entries {
 
     fn set_maintenance(&mut self, services: &Services, reason: Option<String>) {
         let is_on = reason.is_some();
-        services
-            .handle
-            .change_soon(move |node, now| node.set_maintenance(is_on, now));
+        services.handle.change_soon(move |node, now| {
+            _ = node.request_service(ServiceRequest::SetMaintenance(is_on), now)
+        });
         services
             .catalog()
             .change_own_checks(|own| own.maintenance.clone_from(&reason));
@@ -337,7 +345,8 @@ impl Entries {
 }
 
 fn fails(node: &Node, app: &str, check: &str) -> bool {
-    node.check_state(app, check)
+    node.services()
+        .check_state(app, check)
         .is_none_or(|(health, _)| health == AppHealth::Failing)
 }
 

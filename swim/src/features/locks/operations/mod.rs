@@ -1,23 +1,24 @@
 //! The requests that a member makes once: listing locks, publishing a holder's value or failure,
 //! steering a lock, and beginning or ending a cron run.
 
+mod types;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use super::message::{
     Due, Listed, ORIGIN, Origin, Reason, Refusal, Reply, Request, Response, Value,
 };
-use super::{
-    Deferral, LockAnswer, LockEntry, LockError, LockInfo, LockSteering, LockSuccession, LockTicket,
-    RunDecision, RunOutcome, Token,
-};
+use super::{LockError, LockInfo, LockSteering, LockSuccession};
 use crate::agreement::Ticket;
 use crate::base::{Fields, Time, Timers, limits};
 use crate::features::leases::{
-    COORDINATOR_TIMEOUT, Failure, LeaseContext, RESPONSE_TIMEOUT, RETRY, millis, one_line,
+    COORDINATOR_TIMEOUT, LeaseContext, RESPONSE_TIMEOUT, RETRY, millis, one_line,
 };
 use crate::members::Name;
 use crate::runtime::{Deadline, Urgency};
+
+pub use types::{LockAnswer, LockOperation, LockTicket};
 
 /// The most cron runs whose requests are repeated in datagrams at one time.
 const URGENT_RUNS: usize = 16;
@@ -32,153 +33,102 @@ struct Operation {
     found: Vec<LockInfo>,
 }
 
-type Answers<T> = VecDeque<(LockTicket, Result<T, LockError>)>;
-
 #[derive(Debug, Default)]
 pub(crate) struct Operations {
     operations: BTreeMap<LockTicket, Operation>,
     last_ticket: u64,
     retries: Timers<LockTicket>,
     pending_calls: BTreeMap<Ticket, LockTicket>,
-    pub(crate) answers: Answers<LockAnswer>,
-    pub(crate) successions: Answers<LockSuccession>,
-    pub(crate) deferrals: Answers<Option<Deferral>>,
-    pub(crate) runs: Answers<RunDecision>,
-    pub(crate) entries: Answers<Vec<LockEntry>>,
+    pub(super) answers: VecDeque<(LockTicket, Result<LockAnswer, LockError>)>,
 }
 
 impl Operations {
-    /// Lists all locks, or the one with this name.
-    pub(crate) fn list(&mut self, name: Option<Name>, cx: &mut LeaseContext<'_>) -> LockTicket {
-        self.ask(Request::List { name, after: None }, cx)
-    }
-
-    pub(crate) fn list_waiters(&mut self, name: Name, cx: &mut LeaseContext<'_>) -> LockTicket {
-        self.ask(Request::Succession { name }, cx)
-    }
-
-    /// Changes the value that a lock's holder publishes.
-    pub(crate) fn publish(
+    pub(crate) fn begin(
         &mut self,
-        name: Name,
-        token: Token,
-        value: String,
+        operation: LockOperation,
         cx: &mut LeaseContext<'_>,
     ) -> Result<LockTicket, LockError> {
-        if value.len() > limits::LOCK_VALUE_BYTES {
-            return Err(LockError::TooLong(value.len()));
-        }
-        let value = Value(value);
-        Ok(self.ask(Request::Publish { name, token, value }, cx))
-    }
-
-    pub(crate) fn fail(
-        &mut self,
-        (name, token): (Name, Token),
-        failure: Failure,
-        cx: &mut LeaseContext<'_>,
-    ) -> LockTicket {
-        self.ask(
-            Request::Fail {
+        let (mut origin, mut job_age) = (None, None);
+        let request = match operation {
+            LockOperation::List(name) => Request::List { name, after: None },
+            LockOperation::ListWaiters(name) => Request::Succession { name },
+            LockOperation::ListEntries(name) => Request::Entries { name },
+            LockOperation::FetchPauses => Request::Pauses(Vec::new()),
+            LockOperation::Publish { name, token, value } => {
+                if value.len() > limits::LOCK_VALUE_BYTES {
+                    return Err(LockError::TooLong(value.len()));
+                }
+                let value = Value(value);
+                Request::Publish { name, token, value }
+            }
+            LockOperation::Fail {
+                name,
+                token,
+                failure,
+            } => Request::Fail {
                 name,
                 token,
                 failure,
             },
-            cx,
-        )
-    }
-
-    pub(crate) fn propose_failover(
-        &mut self,
-        (name, token): (Name, Token),
-        (failure, lasted): (Failure, Duration),
-        cx: &mut LeaseContext<'_>,
-    ) -> LockTicket {
-        let for_ms = millis(lasted);
-        self.ask(
-            Request::Failing {
+            LockOperation::ProposeFailover {
                 name,
                 token,
                 failure,
-                for_ms,
+                lasted,
+            } => Request::Failing {
+                name,
+                token,
+                failure,
+                for_ms: millis(lasted),
                 unused_pause: None,
             },
-            cx,
-        )
-    }
-
-    pub(crate) fn fetch_pauses(&mut self, cx: &mut LeaseContext<'_>) -> LockTicket {
-        self.ask(Request::Pauses(Vec::new()), cx)
-    }
-
-    pub(crate) fn list_entries(&mut self, name: Name, cx: &mut LeaseContext<'_>) -> LockTicket {
-        self.ask(Request::Entries { name }, cx)
-    }
-
-    pub(crate) fn steer(
-        &mut self,
-        name: Name,
-        steering: LockSteering,
-        user: Option<String>,
-        cx: &mut LeaseContext<'_>,
-    ) -> LockTicket {
-        let request = match steering {
-            LockSteering::Pause(time) => Request::Pause {
+            LockOperation::Steer {
                 name,
-                for_ms: millis(time.min(limits::LOCK_PAUSE)),
-            },
-            LockSteering::Move { token, to, timeout } => Request::Move {
+                steering,
+                user,
+            } => {
+                origin = Some(self.next_origin(user, cx));
+                steering_request(name, steering)
+            }
+            LockOperation::BeginRun {
                 name,
                 token,
-                to,
-                timeout_ms: millis(timeout),
-            },
-            LockSteering::Revoke(token) => Request::Take { name, token },
-        };
-        self.begin(
-            request,
-            Some(self.next_origin(user, cx)),
-            Duration::ZERO,
-            cx,
-        )
-    }
-
-    pub(crate) fn begin_run(
-        &mut self,
-        (name, token): (Name, Token),
-        (min_hold, age): (Duration, Option<Duration>),
-        user: Option<String>,
-        cx: &mut LeaseContext<'_>,
-    ) -> LockTicket {
-        let due = age.map_or(Due::Always, |_| Due::Unknown);
-        let request = Request::BeginRun {
-            name,
-            token,
-            min_hold,
-            due,
-        };
-        self.begin(
-            request,
-            Some(self.next_origin(user, cx)),
-            age.unwrap_or_default(),
-            cx,
-        )
-    }
-
-    pub(crate) fn end_run(
-        &mut self,
-        (name, token): (Name, Token),
-        outcome: RunOutcome,
-        cx: &mut LeaseContext<'_>,
-    ) -> LockTicket {
-        self.ask(
-            Request::EndRun {
+                min_hold,
+                age,
+                user,
+            } => {
+                origin = Some(self.next_origin(user, cx));
+                job_age = age;
+                let due = age.map_or(Due::Always, |_| Due::Unknown);
+                Request::BeginRun {
+                    name,
+                    token,
+                    min_hold,
+                    due,
+                }
+            }
+            LockOperation::EndRun {
+                name,
+                token,
+                outcome,
+            } => Request::EndRun {
                 name,
                 token,
                 outcome,
             },
-            cx,
-        )
+        };
+        self.last_ticket += 1;
+        let ticket = LockTicket(self.last_ticket);
+        let operation = Operation {
+            request,
+            origin,
+            since: cx.now,
+            age: job_age.unwrap_or_default(),
+            found: Vec::new(),
+        };
+        self.operations.insert(ticket, operation);
+        self.send_operation(ticket, cx);
+        Ok(ticket)
     }
 
     fn next_origin(&self, user: Option<String>, cx: &LeaseContext<'_>) -> Origin {
@@ -186,33 +136,6 @@ impl Operations {
             id: (cx.me.instance, self.last_ticket + 1),
             user: user.map(|user| Reason(one_line(&user))),
         }
-    }
-
-    fn ask(&mut self, request: Request, cx: &mut LeaseContext<'_>) -> LockTicket {
-        self.begin(request, None, Duration::ZERO, cx)
-    }
-
-    fn begin(
-        &mut self,
-        request: Request,
-        origin: Option<Origin>,
-        age: Duration,
-        cx: &mut LeaseContext<'_>,
-    ) -> LockTicket {
-        self.last_ticket += 1;
-        let ticket = LockTicket(self.last_ticket);
-        self.operations.insert(
-            ticket,
-            Operation {
-                request,
-                origin,
-                since: cx.now,
-                age,
-                found: Vec::new(),
-            },
-        );
-        self.send_operation(ticket, cx);
-        ticket
     }
 
     pub(super) fn next_timer(&self) -> Option<Deadline> {
@@ -276,23 +199,8 @@ impl Operations {
     }
 
     fn answer(&mut self, ticket: LockTicket, result: Result<LockAnswer, LockError>) {
-        let request = self.operations.remove(&ticket).map(|of| of.request);
-        match (request, result) {
-            (Some(Request::Succession { .. }), result) => {
-                let result = result.map(|_| LockSuccession::default());
-                self.successions.push_back((ticket, result));
-            }
-            (Some(Request::Failing { .. }), result) => {
-                self.deferrals.push_back((ticket, result.map(|_| None)));
-            }
-            (Some(Request::BeginRun { .. }), result) => self
-                .runs
-                .push_back((ticket, result.map(|_| RunDecision::Undecided))),
-            (Some(Request::Entries { .. }), result) => {
-                self.entries.push_back((ticket, result.map(|_| Vec::new())))
-            }
-            (_, result) => self.answers.push_back((ticket, result)),
-        }
+        self.operations.remove(&ticket);
+        self.answers.push_back((ticket, result));
     }
 
     pub(super) fn handle_response(
@@ -352,26 +260,15 @@ impl Operations {
                 *due = Due::At(clock.saturating_sub(age));
                 return self.send_operation(ticket, cx);
             }
-            Ok(Response::Run(decision)) => {
-                self.operations.remove(&ticket);
-                return self.runs.push_back((ticket, Ok(decision)));
-            }
-            Ok(Response::Entries(entries)) => {
-                self.operations.remove(&ticket);
-                return self.entries.push_back((ticket, Ok(entries)));
-            }
+            Ok(Response::Run(decision)) => Ok(LockAnswer::Run(decision)),
+            Ok(Response::Entries(entries)) => Ok(LockAnswer::Entries(entries)),
             Ok(Response::Succession { waiters, stop_ms }) => {
-                self.operations.remove(&ticket);
-                let succession = LockSuccession {
+                Ok(LockAnswer::Succession(LockSuccession {
                     waiters: waiters.into_iter().map(Into::into).collect(),
                     stop_timeout: stop_ms.map(|ms| Duration::from_millis(ms.into())),
-                };
-                return self.successions.push_back((ticket, Ok(succession)));
+                }))
             }
-            Ok(Response::Deferred(why)) => {
-                self.operations.remove(&ticket);
-                return self.deferrals.push_back((ticket, Ok(Some(why))));
-            }
+            Ok(Response::Deferred(why)) => Ok(LockAnswer::Deferred(why)),
             Ok(Response::Refused(Refusal::Full)) => Err(LockError::TooManyLocks),
             Ok(Response::Listed { locks, more }) => {
                 operation.found.extend(locks.into_iter().map(info));
@@ -400,6 +297,22 @@ impl Operations {
             | Err(_) => return self.retry_operation(ticket, cx),
         };
         self.answer(ticket, result);
+    }
+}
+
+fn steering_request(name: Name, steering: LockSteering) -> Request {
+    match steering {
+        LockSteering::Pause(time) => Request::Pause {
+            name,
+            for_ms: millis(time.min(limits::LOCK_PAUSE)),
+        },
+        LockSteering::Move { token, to, timeout } => Request::Move {
+            name,
+            token,
+            to,
+            timeout_ms: millis(timeout),
+        },
+        LockSteering::Revoke(token) => Request::Take { name, token },
     }
 }
 
