@@ -69,7 +69,7 @@ pub(super) fn is_message(input: &Input) -> bool {
 impl Cluster {
     /// Holds back all messages to and from a process, while its timers keep running. With
     /// `prober_too`, its prober also waits until its last ping is sent, like a blocked thread
-    /// ([`Node::hold_prober`](crate::Node::hold_prober)).
+    /// (`Node::hold_prober`).
     ///
     /// # Panics
     /// If the process is not running, or is already blocked.

@@ -283,5 +283,5 @@ fn id_of(lock: &Name, record: &LedgerRecord) -> LedgerId {
 /// Tickets are also versions, which each store numbers by itself. The top bit keeps those of the
 /// two stores apart.
 fn public_ticket(ticket: LedgerTicket) -> LedgerTicket {
-    LedgerTicket(ticket.0 | 1 << 63)
+    LedgerTicket(ticket.0 | (1 << 63))
 }
