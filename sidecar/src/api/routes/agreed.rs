@@ -4,14 +4,15 @@ use std::time::Duration;
 
 use hyper::{Response, StatusCode};
 use muster_swim::{Agreement, Node, Quorum, View, limits};
+use serde::{Deserialize, Deserializer};
 
-use super::handler::{Handler, Result, json, unknown_parameter};
+use super::handler::{Handler, Result, json};
 use super::state::no_such_member;
-use super::waiting::{switch, timeout};
 use crate::agent::ViewRequest;
 use crate::api::body::ResponseBody;
 use crate::api::error::{ApiError, Kind};
 use crate::api::listener::Caller;
+use crate::api::request::query::values;
 use crate::history::Operation;
 use crate::shapes;
 
@@ -21,46 +22,42 @@ const COORDINATOR: Duration = Duration::from_secs(30);
 /// An upper bound on the time for a removal. The core times out earlier.
 const REMOVAL: Duration = Duration::from_secs(60);
 
-/// Parses the parameters of a recovery.
-pub(super) fn recovery_wait(query: &[(String, String)]) -> Result<Option<Duration>> {
-    let mut wait = None;
-    for (key, value) in query {
-        if key != "wait" {
-            return Err(unknown_parameter(key, "wait"));
-        }
-        let parsed = humantime::parse_duration(value).ok();
-        let text = format!(
-            "`wait` must be a duration of up to 12m, the longest possible lease, not {value:?}"
-        );
-        wait = Some(
-            parsed
-                .filter(|wait| *wait <= limits::LOCK_LEASE)
-                .ok_or(ApiError::invalid(text))?,
-        );
-    }
-    Ok(wait)
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct CoordinatorParameters {
+    #[serde(deserialize_with = "values::switch")]
+    pub(super) wait: bool,
+    #[serde(deserialize_with = "values::timeout")]
+    timeout: Option<Duration>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct RemovalParameters {
+    #[serde(deserialize_with = "values::switch")]
+    force: bool,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct RecoveryParameters {
+    #[serde(deserialize_with = "recovery_wait")]
+    pub(super) wait: Option<Duration>,
 }
 
 impl Handler {
     pub(super) async fn coordinator(
         &self,
-        query: &[(String, String)],
+        parameters: CoordinatorParameters,
     ) -> Result<Response<ResponseBody>> {
-        let (mut waits, mut longest) = (false, COORDINATOR);
-        for (key, value) in query {
-            match key.as_str() {
-                "wait" => waits = switch(key, value)?,
-                "timeout" => longest = timeout(value)?,
-                _ => return Err(unknown_parameter(key, "wait and timeout")),
-            }
-        }
+        let longest = parameters.timeout.unwrap_or(COORDINATOR);
         let look = |node: &Node| {
             let agreement = node.agreement(self.handle.clock().now());
             shapes::coordinator(&agreement, &node.me().name)
         };
         let found = match self.handle.read(look) {
             Some(coordinator) => coordinator,
-            None if waits => {
+            None if parameters.wait => {
                 let late = || self.no_coordinator(Some(longest));
                 self.wait(longest, self.until(look), late).await?
             }
@@ -121,15 +118,9 @@ impl Handler {
         &self,
         caller: &Caller,
         name: String,
-        query: &[(String, String)],
+        parameters: RemovalParameters,
     ) -> Result<Response<ResponseBody>> {
-        let mut force = false;
-        for (key, value) in query {
-            match key.as_str() {
-                "force" => force = switch(key, value)?,
-                _ => return Err(unknown_parameter(key, "force")),
-            }
-        }
+        let force = parameters.force;
         let request = ViewRequest::Remove {
             name: name.clone(),
             force,
@@ -181,6 +172,15 @@ fn without_coordinator(
         None => "; `GET /v1/coordinator?wait=true` waits for one",
     });
     text
+}
+
+fn recovery_wait<'de, D: Deserializer<'de>>(given: D) -> Result<Option<Duration>, D::Error> {
+    let allowed = "a duration of up to 12m, the longest possible lease";
+    values::one(given, allowed, |text| {
+        humantime::parse_duration(text)
+            .ok()
+            .filter(|wait| *wait <= limits::LOCK_LEASE)
+    })
 }
 
 #[cfg(test)]

@@ -1,17 +1,21 @@
 //! Routes for the apps on this member.
 
+use std::net::IpAddr;
+
 use hyper::header::{CACHE_CONTROL, HeaderMap, HeaderValue};
 use hyper::{Response, StatusCode};
 use muster_swim::{AppHealth, Attachment};
 use rustix::process::Pid;
+use serde::{Deserialize, Deserializer};
 
-use super::handler::{Handler, RequestBody, Result, empty, json, unknown_parameter, with_type};
+use super::handler::{Handler, RequestBody, Result, empty, json, with_type};
 use crate::access::RightKind;
 use crate::agent::{AppSnapshot, ProcessWatch, Serving};
 use crate::api::body::ResponseBody;
 use crate::api::body::app::AttachedBody;
 use crate::api::error::ApiError;
 use crate::api::listener::Caller;
+use crate::api::request::query::values;
 use crate::api::request::{app_id, app_resume};
 use crate::probe::Finding;
 use crate::service::{Origin, ServiceSpec};
@@ -30,7 +34,7 @@ const REPORT_BYTES: usize = 256 * 1024;
 const LINES: &str = "application/x-ndjson";
 
 /// The body of the request that attaches an app.
-#[derive(Default, serde::Deserialize)]
+#[derive(Default, Deserialize)]
 struct AttachBody {
     #[serde(flatten)]
     attach: shapes::Attach,
@@ -39,16 +43,28 @@ struct AttachBody {
     rest: serde_json::Map<String, serde_json::Value>,
 }
 
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct AppsParameters {
+    name: Vec<String>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct CheckParameters {
+    #[serde(deserialize_with = "values::text")]
+    id: Option<String>,
+    #[serde(deserialize_with = "address")]
+    address: Option<IpAddr>,
+}
+
 impl Handler {
     /// Lists this member's apps, optionally filtered by name.
-    pub(super) fn apps(&self, query: &[(String, String)]) -> Result<Response<ResponseBody>> {
-        if let Some((key, _)) = query.iter().find(|(key, _)| key != "name") {
-            return Err(unknown_parameter(key, "name"));
-        }
+    pub(super) fn apps(&self, parameters: AppsParameters) -> Result<Response<ResponseBody>> {
         let me = self.handle.read(muster_swim::Node::me);
         let mut apps = shapes::apps_of(&me);
-        let wanted = |app: &str| query.is_empty() || query.iter().any(|(_, name)| name == app);
-        apps.retain(|name, _| wanted(name));
+        let wanted = parameters.name;
+        apps.retain(|name, _| wanted.is_empty() || wanted.contains(name));
         let name = me.name.to_string();
         json(StatusCode::OK, &shapes::Apps { name, apps })
     }
@@ -164,20 +180,11 @@ impl Handler {
         &self,
         caller: &Caller,
         app: &str,
-        query: &[(String, String)],
+        parameters: CheckParameters,
         headers: &HeaderMap,
         body: B,
     ) -> Result<Response<ResponseBody>> {
-        let (mut id, mut address) = (None, None);
-        for (key, value) in query {
-            let invalid =
-                |_| ApiError::invalid(format!("`address` must be an IP address, not {value:?}"));
-            match key.as_str() {
-                "id" => id = Some(value.as_str()),
-                "address" => address = Some(value.parse().map_err(invalid)?),
-                _ => return Err(unknown_parameter(key, "id, address")),
-            }
-        }
+        let (id, address) = (parameters.id.as_deref(), parameters.address);
         let finding = self.health_in(headers, body).await?;
         self.confirm_own_app(caller, app)?;
         if let Some(address) = address.filter(|_| finding.0 != AppHealth::Failing) {
@@ -214,4 +221,8 @@ fn process(pid: i32) -> Result<ProcessWatch> {
     let known = Pid::from_raw(pid).filter(|_| pid > 0);
     let known = known.ok_or_else(|| refused("a process ID must be positive".to_owned()))?;
     ProcessWatch::new(known).map_err(|error| refused(error.to_string()))
+}
+
+fn address<'de, D: Deserializer<'de>>(given: D) -> Result<Option<IpAddr>, D::Error> {
+    values::one(given, "an IP address", |text| text.parse::<IpAddr>().ok())
 }

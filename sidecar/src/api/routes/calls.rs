@@ -6,11 +6,13 @@ use std::time::Duration;
 use hyper::http::request::Parts;
 use hyper::{Response, StatusCode};
 use muster_swim::{
-    CallError, Instance, NewCall, OfferId, ShardQuery, Target, Time, Unknown, limits,
+    CallError, Instance, Name, NewCall, OfferId, ShardQuery, Target, Time, Unknown, WorkerId,
+    limits,
 };
+use serde::{Deserialize, Deserializer};
 
-use super::handler::{Handler, RequestBody, Result, empty, lines, unknown_parameter};
-use super::shards::{group_name, key_query, session, shard_number};
+use super::handler::{Handler, RequestBody, Result, empty, lines};
+use super::shards::{group_name, key_query, session, shard, shard_number};
 use crate::agent::{Attending, CallAnswer};
 use crate::api::body::ResponseBody;
 use crate::api::body::call::{CallBody, InboxBody, unchecked_key};
@@ -20,7 +22,7 @@ use crate::api::body::shard_call::ShardCall;
 use crate::api::error::{ApiError, Kind};
 use crate::api::listener::{Caller, ReadCheck};
 use crate::api::request::client_clock::ClientClock;
-use crate::api::request::query::{name, number};
+use crate::api::request::query::{name, values};
 use crate::api::state::readiness::why_not_ready;
 
 /// The default deadline of a call.
@@ -31,18 +33,61 @@ const DEADLINE_MAX: Duration = Duration::from_secs(3600);
 /// The limit on concurrent calls for one consumer.
 const AT_ONCE: usize = 64;
 
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct CallParameters {
+    #[serde(deserialize_with = "deadline")]
+    deadline: Option<Duration>,
+    /// When the client made the call.
+    #[serde(deserialize_with = "values::boot_time")]
+    asked: Option<f64>,
+    #[serde(deserialize_with = "values::instance")]
+    instance: Option<Instance>,
+    #[serde(deserialize_with = "values::name")]
+    key: Option<Name>,
+    #[serde(deserialize_with = "values::switch")]
+    redeliver: bool,
+    #[serde(rename = "reply", deserialize_with = "drops_answers")]
+    drops_answers: bool,
+    #[serde(deserialize_with = "values::text")]
+    shard_key: Option<String>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct InboxParameters {
+    #[serde(deserialize_with = "values::number")]
+    at_once: Option<u64>,
+    #[serde(deserialize_with = "session")]
+    session: Option<WorkerId>,
+    #[serde(deserialize_with = "shard")]
+    shard: Option<u32>,
+    /// When the client sent the request.
+    #[serde(deserialize_with = "values::boot_time")]
+    begin_on_delivery: Option<f64>,
+    #[serde(deserialize_with = "values::switch")]
+    answers: bool,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct AnswerParameters {
+    #[serde(deserialize_with = "values::exit_status")]
+    status: Option<u8>,
+}
+
 impl Handler {
     /// Starts a call, and streams one line per member as the outcomes arrive.
     pub(super) async fn call<B: RequestBody>(
         &self,
         caller: &Caller,
         (target, topic): (&str, &str),
-        query: &[(String, String)],
+        parameters: CallParameters,
         clock: ClientClock,
         body: B,
     ) -> Result<Response<ResponseBody>> {
         let started = self.handle.clock().now();
-        let shard = shard_of(target, query)?;
+        let shard = shard_of(target, parameters.shard_key.as_deref())?;
         let resolved = match target.strip_prefix("@lock.") {
             Some(lock) => self.holder_of(lock).await,
             // A placeholder: each attempt goes to the shard's current owner.
@@ -53,39 +98,26 @@ impl Handler {
             target: Target::Coordinator,
             topic: name("topic", topic)?,
             body: Vec::new(),
-            deadline: DEADLINE,
-            instance: None,
-            key: None,
+            deadline: parameters.deadline.unwrap_or(DEADLINE),
+            instance: parameters.instance,
+            key: parameters.key,
             user: caller
                 .peer()
                 .expect("only local clients have app access")
                 .uid,
-            redeliver: false,
-            answers: true,
+            redeliver: parameters.redeliver,
+            answers: !parameters.drops_answers,
         };
-        let mut waited = Duration::ZERO;
-        for (key, value) in query {
-            match key.as_str() {
-                "deadline" => call.deadline = deadline(value)?,
-                "asked" => waited = since(value, clock)?,
-                "instance" => call.instance = Some(Instance(number("instance", value)?)),
-                "key" => call.key = Some(name("key", value)?),
-                "redeliver" => call.redeliver = one_of("redeliver", value, ["true", "false"])?,
-                "reply" => call.answers = !one_of("reply", value, ["none", "all"])?,
-                "shard_key" => {}
-                _ => {
-                    let known = "deadline, asked, instance, key, redeliver, reply, shard_key";
-                    return Err(unknown_parameter(key, known));
-                }
-            }
-        }
         if call.key.is_some() && call.instance.is_none() {
             return Err(ApiError::invalid(
                 "`key` requires `instance`, because an idempotency key applies to one instance of \
                  the member",
             ));
         }
-        call.deadline = call.deadline.saturating_sub(waited);
+        if let Some(asked) = parameters.asked {
+            let waited = Duration::try_from_secs_f64(clock.now() - asked).unwrap_or_default();
+            call.deadline = call.deadline.saturating_sub(waited);
+        }
         let is_expired = call.deadline.is_zero();
         call.body = self.read(body, limits::CALL_BYTES).await?.into();
         if topic.starts_with(limits::OWN_TOPICS) {
@@ -139,33 +171,26 @@ impl Handler {
     pub(super) async fn inbox(
         &self,
         topic: &str,
-        query: &[(String, String)],
+        parameters: InboxParameters,
         head: &Parts,
     ) -> Result<Response<ResponseBody>> {
         if topic.starts_with(limits::OWN_TOPICS) {
             return Err(ApiError::invalid(CallError::Reserved.to_string()));
         }
-        let (topic, mut room) = (name("topic", topic)?, 1);
-        let (mut worker, mut shard, mut sent) = (None, None, None);
-        let mut answers = false;
-        for (key, value) in query {
-            match key.as_str() {
-                "at_once" => room = number("at_once", value)? as usize,
-                "session" => worker = Some(session(value)?),
-                "shard" => shard = Some(shard_number(value)?),
-                "begin_on_delivery" => sent = Some(boot_time(key, value)?),
-                "answers" => answers = one_of("answers", value, ["true", "false"])?,
-                _ => {
-                    let known = "at_once, session, shard, begin_on_delivery, answers";
-                    return Err(unknown_parameter(key, known));
-                }
-            }
-        }
+        let topic = name("topic", topic)?;
+        let InboxParameters {
+            at_once,
+            session: worker,
+            shard,
+            begin_on_delivery,
+            answers,
+        } = parameters;
+        let room = at_once.unwrap_or(1) as usize;
         if !(1..=AT_ONCE).contains(&room) {
             let detail = format!("`at_once` must be 1 to {AT_ONCE}, not {room}");
             return Err(ApiError::invalid(detail));
         }
-        if let Some(sent) = sent {
+        if let Some(sent) = begin_on_delivery {
             if (room, worker, shard) != (1, None, None) {
                 return Err(ApiError::invalid(
                     "`begin_on_delivery` cannot be combined with `at_once`, `session` or `shard`",
@@ -173,7 +198,7 @@ impl Handler {
             }
             let clock = ClientClock::of(&head.headers)?;
             // No call begins on delivery if the client's clock is ahead of the agent's.
-            if let Ok(lag) = Duration::try_from_secs_f64(clock.now() - sent.as_secs_f64())
+            if let Ok(lag) = Duration::try_from_secs_f64(clock.now() - sent)
                 && let Some(connection) = head.extensions.get::<ReadCheck>().cloned()
             {
                 let lag = lag.min(DEADLINE_MAX);
@@ -223,7 +248,7 @@ impl Handler {
         caller: &Caller,
         id: &str,
     ) -> Result<Response<ResponseBody>> {
-        let offer = OfferId(number("the call's ID", id)?);
+        let offer = offer_id(id)?;
         self.require_own_call(caller, offer)?;
         self.features.calls.begin(offer).await?;
         Ok(empty(StatusCode::NO_CONTENT))
@@ -234,21 +259,10 @@ impl Handler {
         &self,
         caller: &Caller,
         id: &str,
-        query: &[(String, String)],
+        parameters: AnswerParameters,
         body: B,
     ) -> Result<Response<ResponseBody>> {
-        let (offer, mut status) = (OfferId(number("the call's ID", id)?), 0);
-        for (key, value) in query {
-            match key.as_str() {
-                "status" => {
-                    let given = value.parse();
-                    status = given.map_err(|_| {
-                        ApiError::invalid(format!("`status` must be 0 to 255, not {value:?}"))
-                    })?;
-                }
-                _ => return Err(unknown_parameter(key, "status")),
-            }
-        }
+        let (offer, status) = (offer_id(id)?, parameters.status.unwrap_or(0));
         let body = self.read(body, limits::CALL_BYTES).await?.into();
         self.require_own_call(caller, offer)?;
         let answer = CallAnswer {
@@ -278,14 +292,13 @@ fn why_unresolved(error: &ApiError, may_be_uninformed: bool) -> Option<Unknown> 
 }
 
 /// Parses the target `@shard.GROUP.N`, or `@shard.GROUP` with `shard_key`. `None` for any other.
-fn shard_of(target: &str, query: &[(String, String)]) -> Result<Option<ShardQuery>> {
-    let key = query.iter().rfind(|(name, _)| name == "shard_key");
+fn shard_of(target: &str, key: Option<&str>) -> Result<Option<ShardQuery>> {
     match (target.strip_prefix("@shard."), key) {
         (None, None) => Ok(None),
         (None, Some(_)) => Err(ApiError::invalid(
             "`shard_key` requires the target @shard.GROUP",
         )),
-        (Some(group), Some((_, key))) => Ok(Some(key_query(group_name(group)?, key))),
+        (Some(group), Some(key)) => Ok(Some(key_query(group_name(group)?, key))),
         (Some(rest), None) => {
             let parts = rest.rsplit_once('.');
             let parts = parts.filter(|(_, shard)| shard.bytes().all(|byte| byte.is_ascii_digit()));
@@ -328,40 +341,27 @@ fn target_of(text: &str) -> Result<Target> {
     })
 }
 
-/// Parses a choice between two values, and returns whether it is the first.
-fn one_of(what: &str, text: &str, [first, second]: [&str; 2]) -> Result<bool> {
-    if text == first || text == second {
-        return Ok(text == first);
-    }
-    let detail = format!("`{what}` must be `{first}` or `{second}`, not {text:?}");
-    Err(ApiError::invalid(detail))
-}
-
-/// Returns the time elapsed since `text`, which is in seconds of the client's `CLOCK_BOOTTIME`.
-fn since(text: &str, clock: ClientClock) -> Result<Duration> {
-    let then = boot_time("asked", text)?;
-    Ok(Duration::try_from_secs_f64(clock.now() - then.as_secs_f64()).unwrap_or_default())
-}
-
-fn boot_time(what: &str, text: &str) -> Result<Duration> {
-    let time = text.parse().ok().map(Duration::try_from_secs_f64);
-    let Some(Ok(time)) = time else {
-        let detail = format!("`{what}` must be a time in seconds of CLOCK_BOOTTIME, not {text:?}");
-        return Err(ApiError::invalid(detail));
+fn offer_id(text: &str) -> Result<OfferId> {
+    let invalid = |_| {
+        ApiError::invalid(format!(
+            "the call's ID must be a whole number, not {text:?}"
+        ))
     };
-    Ok(time)
+    text.parse().map(OfferId).map_err(invalid)
 }
 
-fn deadline(text: &str) -> Result<Duration> {
-    let given = humantime::parse_duration(text).ok();
-    let given = given.filter(|given| !given.is_zero() && *given <= DEADLINE_MAX);
-    given.ok_or_else(|| {
-        ApiError::new(
-            Kind::InvalidRequest,
-            format!(
-                "`deadline` must be a positive duration of at most 1h, such as 500ms or 5s, \
-                not {text:?}"
-            ),
-        )
+fn deadline<'de, D: Deserializer<'de>>(given: D) -> Result<Option<Duration>, D::Error> {
+    let allowed = "a positive duration of at most 1h, such as 500ms or 5s";
+    values::one(given, allowed, |text| {
+        let deadline = humantime::parse_duration(text).ok();
+        deadline.filter(|deadline| !deadline.is_zero() && *deadline <= DEADLINE_MAX)
+    })
+}
+
+fn drops_answers<'de, D: Deserializer<'de>>(given: D) -> Result<bool, D::Error> {
+    values::one(given, "`none` or `all`", |text| match text {
+        "none" => Some(true),
+        "all" => Some(false),
+        _ => None,
     })
 }

@@ -5,13 +5,14 @@ use std::time::Duration;
 use hyper::{Response, StatusCode};
 use muster_client::shapes::Downgrade;
 use muster_swim::{ClusterVersion, Name, Node, State, limits};
+use serde::Deserialize;
 use smol::Timer;
 use smol::future::or;
 
-use super::handler::{Handler, Result, empty, json, unknown_parameter};
-use super::waiting::timeout;
+use super::handler::{Handler, Result, empty, json};
 use crate::api::body::ResponseBody;
 use crate::api::error::{ApiError, Kind};
+use crate::api::request::query::values;
 
 /// The default time to wait for the members' confirmations.
 const CONFIRMATION: Duration = Duration::from_secs(30);
@@ -19,18 +20,19 @@ const CONFIRMATION: Duration = Duration::from_secs(30);
 /// A confirmation does not always change the member table, so it wakes no waiting request.
 const POLL: Duration = Duration::from_millis(50);
 
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct DowngradeParameters {
+    #[serde(deserialize_with = "values::timeout")]
+    timeout: Option<Duration>,
+}
+
 impl Handler {
     pub(super) async fn downgrade(
         &self,
-        query: &[(String, String)],
+        parameters: DowngradeParameters,
     ) -> Result<Response<ResponseBody>> {
-        let mut longest = CONFIRMATION;
-        for (key, value) in query {
-            match key.as_str() {
-                "timeout" => longest = timeout(value)?,
-                _ => return Err(unknown_parameter(key, "timeout")),
-            }
-        }
+        let longest = parameters.timeout.unwrap_or(CONFIRMATION);
         let version = self.set_downgrade(true).await?;
         if version.number > limits::OLDEST_PROTOCOL {
             let detail = "another client has cancelled the downgrade; repeat `muster downgrade`";

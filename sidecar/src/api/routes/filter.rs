@@ -1,58 +1,49 @@
-//! The filters of `GET /v1/members`.
+//! The parameters of `GET /v1/members`, and the filters among them.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
 
 use muster_swim::{App, MemberInfo, State};
+use serde::{Deserialize, Deserializer};
 
 use super::handler::Result;
-use crate::api::error::ApiError;
+use crate::api::request::query::{Query, values};
 use crate::shapes::STATES;
 
 /// A member must match every filter, and any one of the values of each filter.
-#[derive(Debug, Default)]
-pub(super) struct Filter {
-    states: Vec<String>,
-    names: Vec<String>,
-    tags: Vec<(String, Vec<String>)>,
-    apps: Vec<String>,
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct MembersParameters {
+    #[serde(deserialize_with = "states")]
+    state: Vec<String>,
+    name: Vec<String>,
+    /// Serde only lists this among the accepted parameters, because it knows no prefixes.
+    #[serde(rename = "tag.KEY")]
+    tags: BTreeMap<String, Vec<String>>,
+    app: Vec<String>,
+    #[serde(deserialize_with = "view")]
+    pub(super) at_least: Option<u64>,
+    #[serde(deserialize_with = "values::switch")]
+    pub(super) consistent: bool,
+    #[serde(deserialize_with = "values::timeout")]
+    pub(super) timeout: Option<Duration>,
 }
 
-impl Filter {
-    /// Applies a query parameter. Returns false if it is not a filter.
-    pub(super) fn take(&mut self, key: &str, value: &str) -> Result<bool> {
-        match (key, key.strip_prefix("tag.")) {
-            ("state", _) => self.add_states(value)?,
-            ("name", _) => self.names.push(value.to_owned()),
-            ("app", _) => self.apps.push(value.to_owned()),
-            (_, Some(tag)) if !tag.is_empty() => self.add_tag(tag, value),
-            _ => return Ok(false),
-        }
-        Ok(true)
+impl MembersParameters {
+    pub(super) fn parse(mut query: Query) -> Result<MembersParameters> {
+        let tags = query.remove_prefixed("tag.");
+        Ok(MembersParameters {
+            tags,
+            ..query.parse()?
+        })
     }
 
-    fn add_states(&mut self, list: &str) -> Result<()> {
-        for word in list.split(',').map(str::trim) {
-            if !STATES.contains(&word) {
-                let known = STATES.join(", ");
-                let detail = format!("invalid state {word:?}; use one of {known}");
-                return Err(ApiError::invalid(detail));
-            }
-            self.states.push(word.to_owned());
-        }
-        Ok(())
-    }
-
-    fn add_tag(&mut self, key: &str, value: &str) {
-        match self.tags.iter_mut().find(|(known, _)| known == key) {
-            Some((_, values)) => values.push(value.to_owned()),
-            None => self.tags.push((key.to_owned(), vec![value.to_owned()])),
-        }
-    }
-
-    pub(super) fn passes(&self, info: &MemberInfo) -> bool {
+    pub(super) fn selects(&self, info: &MemberInfo) -> bool {
         let any = |wanted: &[String], found: &str| wanted.iter().any(|value| value == found);
         let runs = |app: &String| is_up(info, app);
-        (self.states.is_empty() || any(&self.states, info.state.as_str()))
-            && (self.apps.is_empty() || self.apps.iter().any(runs))
-            && (self.names.is_empty() || any(&self.names, info.name.as_str()))
+        (self.state.is_empty() || any(&self.state, info.state.as_str()))
+            && (self.app.is_empty() || self.app.iter().any(runs))
+            && (self.name.is_empty() || any(&self.name, info.name.as_str()))
             && self
                 .tags
                 .iter()
@@ -64,4 +55,27 @@ impl Filter {
 fn is_up(info: &MemberInfo, app: &str) -> bool {
     let over = matches!(info.state, State::Dead | State::Left);
     !over && info.apps.get(app).is_some_and(App::is_up)
+}
+
+/// Each value is a list with commas.
+fn states<'de, D: Deserializer<'de>>(given: D) -> Result<Vec<String>, D::Error> {
+    let state = |word: &str| {
+        if !STATES.contains(&word) {
+            let known = STATES.join(", ");
+            return Err(format!("must be one of {known}, not {word:?}"));
+        }
+        Ok(word.to_owned())
+    };
+    let lists: Vec<Vec<String>> = values::each(given, |list| {
+        list.split(',').map(str::trim).map(state).collect()
+    })?;
+    Ok(lists.concat())
+}
+
+fn view<'de, D: Deserializer<'de>>(given: D) -> Result<Option<u64>, D::Error> {
+    values::last(given, |text| {
+        text.parse::<u64>().map_err(|_| {
+            format!("{text:?} is not a view number; use the `view` of a response or an event")
+        })
+    })
 }

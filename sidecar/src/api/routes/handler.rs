@@ -27,7 +27,7 @@ pub(crate) struct Handler {
     pub(crate) body_timeout: Duration,
 }
 
-pub(super) type Result<T> = std::result::Result<T, ApiError>;
+pub(super) type Result<T, E = ApiError> = std::result::Result<T, E>;
 
 /// The body of a request, from hyper or from a test.
 pub(crate) trait RequestBody:
@@ -50,12 +50,6 @@ impl Deref for Handler {
     fn deref(&self) -> &Shared {
         &self.shared
     }
-}
-
-pub(super) fn unknown_parameter(key: &str, known: &str) -> ApiError {
-    ApiError::invalid(format!(
-        "unknown parameter {key:?}; this route accepts {known}"
-    ))
 }
 
 pub(super) fn json(code: StatusCode, document: &impl Serialize) -> Result<Response<ResponseBody>> {

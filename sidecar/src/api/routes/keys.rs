@@ -6,19 +6,29 @@ use std::time::Duration;
 use hyper::header::HeaderMap;
 use hyper::{Response, StatusCode};
 use muster_swim::{Key, KeyId, KeyRefusal, KeyReport, Keyring};
+use serde::{Deserialize, Deserializer};
 
-use super::handler::{Handler, RequestBody, Result, json, unknown_parameter};
-use super::waiting::switch;
+use super::handler::{Handler, RequestBody, Result, json};
 use crate::agent::{CommandError, KeyCommand, generate_key};
 use crate::api::body::ResponseBody;
 use crate::api::error::{ApiError, Kind};
 use crate::api::listener::Caller;
+use crate::api::request::query::values;
 use crate::history::Operation;
 use crate::settings::key_grace;
 use crate::shapes;
 
 /// The time limit for a key change. Members are queried 32 at a time, each for up to three seconds.
 const CHANGE: Duration = Duration::from_secs(60);
+
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct KeyRemovalParameters {
+    #[serde(deserialize_with = "grace")]
+    grace: Option<Duration>,
+    #[serde(deserialize_with = "values::switch")]
+    force: bool,
+}
 
 impl Handler {
     /// Lists the keyring, and the members that have each key.
@@ -81,16 +91,10 @@ impl Handler {
     pub(super) async fn remove_key(
         &self,
         id: &str,
-        query: &[(String, String)],
+        parameters: KeyRemovalParameters,
     ) -> Result<Response<ResponseBody>> {
-        let (id, mut grace, mut force) = (key_id(id)?, None, false);
-        for (key, value) in query {
-            match key.as_str() {
-                "grace" => grace = Some(parse_grace(value)?),
-                "force" => force = switch(key, value)?,
-                _ => return Err(unknown_parameter(key, "grace and force")),
-            }
-        }
+        let id = key_id(id)?;
+        let KeyRemovalParameters { grace, force } = parameters;
         self.change_keys(KeyCommand::Remove { id, grace, force })
             .await
     }
@@ -133,9 +137,7 @@ fn key_id(text: &str) -> Result<KeyId> {
         .map_err(|error: muster_swim::KeyError| ApiError::invalid(error.to_string()))
 }
 
-fn parse_grace(text: &str) -> Result<Duration> {
-    key_grace(text).ok_or_else(|| {
-        let allowed = "a duration from 0s to 30d, such as 12h or 1d";
-        ApiError::invalid(format!("`grace` must be {allowed}, not {text:?}"))
-    })
+fn grace<'de, D: Deserializer<'de>>(given: D) -> Result<Option<Duration>, D::Error> {
+    let allowed = "a duration from 0s to 30d, such as 12h or 1d";
+    values::one(given, allowed, key_grace)
 }

@@ -9,14 +9,15 @@ use hyper::HeaderMap;
 use hyper::http::request::Parts;
 use muster_client::shapes;
 use muster_swim::{Failure, FailureKind, Token};
+use serde::Deserialize;
 
-use super::handler::{Handler, Result, unknown_parameter};
+use super::handler::{Handler, Result};
 use crate::agent::Resumption;
 use crate::api::body::lease::{LeaseClient, LeaseRequest};
 use crate::api::error::{ApiError, Kind};
 use crate::api::listener::ReadCheck;
 use crate::api::request::client_clock::ClientClock;
-use crate::api::request::query::number;
+use crate::api::request::query::values;
 use crate::api::state::secrets::{Held, LeaseKind};
 use crate::clock::since_boot;
 
@@ -27,20 +28,17 @@ const LONGEST_LEASE_SECONDS: f64 = 86_400.0;
 pub(super) struct ResumeParameters<'a> {
     pub(super) secret: Option<&'a str>,
     pub(super) until: Option<&'a str>,
-    kind: LeaseKind,
+    pub(super) kind: LeaseKind,
     /// For error messages: the state of the lines that have these values.
-    state: &'static str,
+    pub(super) state: &'static str,
 }
 
-impl ResumeParameters<'_> {
-    pub(super) fn new(kind: LeaseKind, state: &'static str) -> Self {
-        ResumeParameters {
-            secret: None,
-            until: None,
-            kind,
-            state,
-        }
-    }
+/// The parameters of most requests of a lock's holder.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct HolderParameters {
+    #[serde(deserialize_with = "values::token")]
+    pub(super) token: Token,
 }
 
 impl Handler {
@@ -138,20 +136,4 @@ fn will_resume(headers: &HeaderMap, subject: &str) -> Result<bool> {
             "Muster-Resume must be `new` for a {subject}, not {value:?}"
         ))),
     }
-}
-
-pub(super) fn token(query: &[(String, String)]) -> Result<Option<Token>> {
-    let mut token = None;
-    for (key, value) in query {
-        match key.as_str() {
-            "token" => token = Some(Token(number("token", value)?)),
-            _ => return Err(unknown_parameter(key, "token")),
-        }
-    }
-    Ok(token)
-}
-
-pub(super) fn required_token(query: &[(String, String)]) -> Result<Token> {
-    let detail = "`token` is required; use the fencing token from the lock's `held` line";
-    token(query)?.ok_or_else(|| ApiError::invalid(detail))
 }

@@ -6,14 +6,15 @@ use hyper::{Response, StatusCode};
 use muster_swim::{
     Attachment, Instance, LedgerAnswer, LedgerInfo, LedgerPick, LedgerRequest, NewLedger, limits,
 };
+use serde::{Deserialize, Deserializer};
 
-use super::handler::{Handler, RequestBody, Result, empty, json, unknown_parameter, whole};
+use super::handler::{Handler, RequestBody, Result, empty, json, whole};
 use crate::access::RightKind;
 use crate::api::body::ResponseBody;
 use crate::api::error::{ApiError, Kind};
 use crate::api::listener::Caller;
 use crate::api::request::app_id;
-use crate::api::request::query::{name, number};
+use crate::api::request::query::{name, values};
 use crate::shapes::{LeftLedger, LeftLedgers, WrittenLedger};
 
 /// The default number of copies on other members.
@@ -24,31 +25,51 @@ const INSTANCE: HeaderName = HeaderName::from_static("muster-instance");
 const ATTACHMENT: HeaderName = HeaderName::from_static("muster-attachment");
 const VERSION: HeaderName = HeaderName::from_static("muster-version");
 
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct LedgerWriteParameters {
+    #[serde(deserialize_with = "values::number")]
+    copies: Option<u64>,
+    #[serde(deserialize_with = "values::instance")]
+    instance: Option<Instance>,
+    #[serde(deserialize_with = "values::attachment")]
+    attachment: Option<Attachment>,
+}
+
+/// Selects among the ledgers of one member and name.
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct LedgerParameters {
+    #[serde(deserialize_with = "values::instance")]
+    instance: Option<Instance>,
+    #[serde(deserialize_with = "values::attachment")]
+    attachment: Option<Attachment>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct LedgersParameters {
+    #[serde(rename = "state", deserialize_with = "dead")]
+    _state: (),
+}
+
 impl Handler {
     /// Writes a ledger, and responds once it is replicated.
     pub(super) async fn write_ledger<B: RequestBody>(
         &self,
         caller: &Caller,
         of: &str,
-        query: &[(String, String)],
+        parameters: LedgerWriteParameters,
         headers: &HeaderMap,
         body: B,
     ) -> Result<Response<ResponseBody>> {
         let mut ledger = NewLedger {
             name: name("ledger name", of)?,
             body: Vec::new(),
-            copies: COPIES,
-            instance: None,
-            attachment: None,
+            copies: parameters.copies.map_or(COPIES, |copies| copies as usize),
+            instance: parameters.instance,
+            attachment: parameters.attachment,
         };
-        for (key, value) in query {
-            match key.as_str() {
-                "copies" => ledger.copies = number("copies", value)? as usize,
-                "instance" => ledger.instance = Some(Instance(number("instance", value)?)),
-                "attachment" => ledger.attachment = Some(Attachment(number("attachment", value)?)),
-                _ => return Err(unknown_parameter(key, "copies, instance, attachment")),
-            }
-        }
         ledger.body = self.read(body, limits::LEDGER_BYTES).await?.into();
         // A program that has closed its app may write the member's ledger of that name.
         if app_id::of(headers)?.is_some() && !is_owned_by_app(headers)? && !self.is_attached(of) {
@@ -95,24 +116,7 @@ impl Handler {
     }
 
     /// Lists the orphaned ledgers that the caller has the right to.
-    pub(super) async fn left_ledgers(
-        &self,
-        caller: &Caller,
-        query: &[(String, String)],
-    ) -> Result<Response<ResponseBody>> {
-        for (key, value) in query {
-            match (key.as_str(), value.as_str()) {
-                ("state", "dead") => {}
-                ("state", _) => {
-                    let detail = format!(
-                        "`state` must be `dead`, not {value:?}: only orphaned \
-                        ledgers can be listed"
-                    );
-                    return Err(ApiError::invalid(detail));
-                }
-                _ => return Err(unknown_parameter(key, "state")),
-            }
-        }
+    pub(super) async fn left_ledgers(&self, caller: &Caller) -> Result<Response<ResponseBody>> {
         let is_granted = |ledger: &&LedgerInfo| {
             self.has_right(caller, RightKind::Ledger, ledger.id.name.as_str())
         };
@@ -138,9 +142,9 @@ impl Handler {
         &self,
         member: &str,
         of: &str,
-        query: &[(String, String)],
+        parameters: &LedgerParameters,
     ) -> Result<Response<ResponseBody>> {
-        let pick = pick(member, of, query)?;
+        let pick = pick(member, of, parameters)?;
         match self.ask_ledgers(LedgerRequest::Read(pick)).await? {
             LedgerAnswer::Read { id, version, body } => {
                 let mut response = whole(
@@ -169,9 +173,9 @@ impl Handler {
         &self,
         member: &str,
         of: &str,
-        query: &[(String, String)],
+        parameters: &LedgerParameters,
     ) -> Result<Response<ResponseBody>> {
-        let pick = pick(member, of, query)?;
+        let pick = pick(member, of, parameters)?;
         self.ask_ledgers(LedgerRequest::Drop(pick)).await?;
         Ok(empty(StatusCode::NO_CONTENT))
     }
@@ -192,21 +196,22 @@ fn is_owned_by_app(headers: &HeaderMap) -> Result<bool> {
     }
 }
 
-pub(super) fn pick(member: &str, of: &str, query: &[(String, String)]) -> Result<LedgerPick> {
-    let mut pick = LedgerPick {
+pub(super) fn pick(member: &str, of: &str, parameters: &LedgerParameters) -> Result<LedgerPick> {
+    Ok(LedgerPick {
         member: name("member", member)?,
         name: name("ledger name", of)?,
-        instance: None,
-        attachment: None,
-    };
-    for (key, value) in query {
-        match key.as_str() {
-            "instance" => pick.instance = Some(Instance(number("instance", value)?)),
-            "attachment" => pick.attachment = Some(Attachment(number("attachment", value)?)),
-            _ => return Err(unknown_parameter(key, "instance, attachment")),
-        }
-    }
-    Ok(pick)
+        instance: parameters.instance,
+        attachment: parameters.attachment,
+    })
+}
+
+fn dead<'de, D: Deserializer<'de>>(given: D) -> Result<(), D::Error> {
+    values::last(given, |text| match text {
+        "dead" => Ok(()),
+        _ => Err(format!(
+            "must be `dead`, not {text:?}: only orphaned ledgers can be listed"
+        )),
+    })
 }
 
 fn left(ledger: &LedgerInfo) -> LeftLedger {

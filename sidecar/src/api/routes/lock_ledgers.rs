@@ -3,16 +3,16 @@
 use std::time::Duration;
 
 use hyper::header::{CACHE_CONTROL, HeaderValue};
-use hyper::{Method, Response, StatusCode};
+use hyper::{Response, StatusCode};
 use muster_swim::{LedgerRequest, LockLedgerRequest, Time, Token, limits};
+use serde::Deserialize;
 use smol::Timer;
 
-use super::handler::{Handler, RequestBody, Result, empty, unknown_parameter, whole};
-use super::leases::required_token;
+use super::handler::{Handler, RequestBody, Result, empty, whole};
 use super::ledgers::COPIES;
 use super::takeover::REATTACH;
 use crate::api::body::ResponseBody;
-use crate::api::request::query::{name, number};
+use crate::api::request::query::{name, values};
 use crate::api::state::sessions::Holding;
 
 /// For this long after the agent's start, an unknown token may be about to be resumed.
@@ -20,24 +20,35 @@ const RESUME_WINDOW: Duration = Duration::from_secs(5);
 
 const RESUME_POLL: Duration = Duration::from_millis(10);
 
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct LockLedgerWriteParameters {
+    #[serde(deserialize_with = "values::token")]
+    pub(super) token: Token,
+    #[serde(default, deserialize_with = "values::number")]
+    copies: Option<u64>,
+}
+
 impl Handler {
-    pub(super) async fn lock_ledger<B: RequestBody>(
+    pub(super) async fn write_lock_ledger<B: RequestBody>(
         &self,
-        method: &Method,
         lock: &str,
-        query: &[(String, String)],
+        parameters: LockLedgerWriteParameters,
         body: B,
     ) -> Result<Response<ResponseBody>> {
+        let copies = parameters.copies.map_or(COPIES, |copies| copies as usize);
+        let body = self.read(body, limits::LEDGER_BYTES).await?.into();
+        let request = LockLedgerRequest::Write { body, copies };
+        self.lock_ledger(lock, parameters.token, request).await
+    }
+
+    pub(super) async fn lock_ledger(
+        &self,
+        lock: &str,
+        token: Token,
+        request: LockLedgerRequest,
+    ) -> Result<Response<ResponseBody>> {
         let lock = name("lock name", lock)?;
-        let (token, copies) = ledger_parameters(method, query)?;
-        let request = match *method {
-            Method::PUT => {
-                let body = self.read(body, limits::LEDGER_BYTES).await?.into();
-                LockLedgerRequest::Write { body, copies }
-            }
-            Method::DELETE => LockLedgerRequest::Delete,
-            _ => LockLedgerRequest::Read,
-        };
         let is_read = matches!(request, LockLedgerRequest::Read);
         self.await_resumed_holder(token).await;
         let request = LedgerRequest::OfLock {
@@ -63,20 +74,4 @@ impl Handler {
             Timer::after(RESUME_POLL).await;
         }
     }
-}
-
-/// The token, and the number of copies for a write.
-pub(super) fn ledger_parameters(
-    method: &Method,
-    query: &[(String, String)],
-) -> Result<(Token, usize)> {
-    let (mut token, mut copies) = (Vec::new(), COPIES);
-    for pair @ (key, value) in query {
-        match (key.as_str(), method == Method::PUT) {
-            ("copies", true) => copies = number("copies", value)? as usize,
-            ("token", true) | (_, false) => token.push(pair.clone()),
-            (_, true) => return Err(unknown_parameter(key, "token, copies")),
-        }
-    }
-    Ok((required_token(&token)?, copies))
 }

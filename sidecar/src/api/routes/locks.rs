@@ -5,27 +5,60 @@ use std::time::Duration;
 use hyper::http::request::Parts;
 use hyper::{Response, StatusCode};
 use muster_swim::{
-    LockError, LockInfo, LockOperation, LockOptions, LockSteering, LockUpdate, NewLock, Target,
-    limits,
+    LockError, LockInfo, LockOperation, LockOptions, LockSteering, LockUpdate, Name, NewLock,
+    Target, Token, limits,
 };
+use serde::{Deserialize, Deserializer};
 use smol::future::zip;
 
-use super::handler::{Handler, Result, empty, json, unknown_parameter};
+use super::handler::{Handler, Result, empty, json};
 use super::handler::{RequestBody, lines};
-use super::leases::{ResumeParameters, required_token, token};
-use super::succession::{LONGEST_STOP, duration};
+use super::leases::ResumeParameters;
+use super::succession::stop_timeout;
 use crate::agent::CommandError;
 use crate::api::body::ResponseBody;
 use crate::api::body::lease::LeaseStream;
 use crate::api::body::lock::LockBody;
 use crate::api::error::{ApiError, Kind};
 use crate::api::listener::Caller;
-use crate::api::request::query::name;
+use crate::api::request::query::{name, values};
 use crate::api::state::secrets::LeaseKind;
 use crate::shapes;
 
 /// The highest `answer_timeout`.
 const LONGEST_ANSWER: Duration = Duration::from_secs(3600);
+
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct LockParameters {
+    #[serde(deserialize_with = "timeout")]
+    timeout: Option<Duration>,
+    #[serde(deserialize_with = "answer_timeout")]
+    answer_timeout: Option<Duration>,
+    #[serde(deserialize_with = "values::text")]
+    value: Option<String>,
+    #[serde(deserialize_with = "values::name")]
+    app: Option<Name>,
+    #[serde(deserialize_with = "priority")]
+    priority: i16,
+    #[serde(deserialize_with = "values::text")]
+    ineligible: Option<String>,
+    #[serde(deserialize_with = "stop_timeout")]
+    stop_timeout: Option<Duration>,
+    #[serde(deserialize_with = "values::switch")]
+    cron: bool,
+    #[serde(deserialize_with = "values::text")]
+    resume: Option<String>,
+    #[serde(deserialize_with = "values::text")]
+    until: Option<String>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct RevocationParameters {
+    #[serde(deserialize_with = "values::token")]
+    token: Option<Token>,
+}
 
 impl Handler {
     /// Requests a lock, and streams one line for each change of state. An immediate refusal is
@@ -33,41 +66,27 @@ impl Handler {
     pub(super) async fn acquire_lock(
         &self,
         of: &str,
-        query: &[(String, String)],
+        parameters: LockParameters,
         head: &Parts,
     ) -> Result<Response<ResponseBody>> {
-        let mut resume = ResumeParameters::new(LeaseKind::Lock, "`held`");
-        let mut lock = NewLock {
+        let resume = ResumeParameters {
+            secret: parameters.resume.as_deref(),
+            until: parameters.until.as_deref(),
+            kind: LeaseKind::Lock,
+            state: "`held`",
+        };
+        let lock = NewLock {
             name: name("lock name", of)?,
-            app: None,
-            value: String::new(),
-            timeout: None,
+            app: parameters.app,
+            value: parameters.value.unwrap_or_default(),
+            timeout: parameters.timeout,
         };
         let mut options = LockOptions::default();
-        for (key, value) in query {
-            match key.as_str() {
-                "priority" => options.priority = priority(value)?,
-                "ineligible" => options.ineligible = Some(value.clone()),
-                "stop_timeout" => {
-                    options.stop_timeout =
-                        Some(duration(key, value, (Duration::ZERO, LONGEST_STOP))?)
-                }
-                "timeout" => lock.timeout = Some(timeout(value)?),
-                "answer_timeout" => {
-                    options.answer_timeout = duration(key, value, (Duration::ZERO, LONGEST_ANSWER))?
-                }
-                "cron" => options.is_cron = super::waiting::switch(key, value)?,
-                "value" => lock.value.clone_from(value),
-                "app" => lock.app = Some(name("app", value)?),
-                "resume" => resume.secret = Some(value.as_str()),
-                "until" => resume.until = Some(value.as_str()),
-                _ => {
-                    let known = "timeout, answer_timeout, value, app, priority, ineligible, \
-                                 stop_timeout, cron, resume, until";
-                    return Err(unknown_parameter(key, known));
-                }
-            }
-        }
+        options.priority = parameters.priority;
+        options.ineligible = parameters.ineligible;
+        options.stop_timeout = parameters.stop_timeout;
+        options.answer_timeout = parameters.answer_timeout.unwrap_or_default();
+        options.is_cron = parameters.cron;
         // Other requests keep the code that they had in release 0.5.
         let drained = if options.is_cron {
             Kind::Drained
@@ -123,7 +142,7 @@ impl Handler {
         json(StatusCode::OK, &shapes::Locks { locks })
     }
 
-    async fn list_with_pauses(&self, name: Option<muster_swim::Name>) -> Result<Vec<LockInfo>> {
+    async fn list_with_pauses(&self, name: Option<Name>) -> Result<Vec<LockInfo>> {
         let pauses = self.features.locks.operate(LockOperation::FetchPauses);
         let (locks, pauses) = zip(self.list_locks(name), pauses).await;
         locks.and_then(|locks| Ok(pauses.map(|_| locks)?))
@@ -166,11 +185,10 @@ impl Handler {
     pub(super) async fn publish_lock<B: RequestBody>(
         &self,
         of: &str,
-        query: &[(String, String)],
+        token: Token,
         body: B,
     ) -> Result<Response<ResponseBody>> {
         let name = name("lock name", of)?;
-        let token = required_token(query)?;
         let value = self.read(body, limits::LOCK_VALUE_BYTES).await?;
         let value = String::from_utf8(value.into())
             .map_err(|_| ApiError::invalid("a lock's value must be valid UTF-8"))?;
@@ -182,9 +200,9 @@ impl Handler {
     pub(super) fn record_lost_lock(
         &self,
         of: &str,
-        query: &[(String, String)],
+        token: Token,
     ) -> Result<Response<ResponseBody>> {
-        let (name, token) = (name("lock name", of)?, required_token(query)?);
+        let name = name("lock name", of)?;
         self.features.locks.record_loss(&name, token);
         Ok(empty(StatusCode::NO_CONTENT))
     }
@@ -194,9 +212,9 @@ impl Handler {
         &self,
         caller: &Caller,
         of: &str,
-        query: &[(String, String)],
+        parameters: RevocationParameters,
     ) -> Result<Response<ResponseBody>> {
-        let (name, token) = (name("lock name", of)?, token(query)?);
+        let (name, token) = (name("lock name", of)?, parameters.token);
         self.steer_lock(caller, name, LockSteering::Revoke(token))
             .await?;
         Ok(empty(StatusCode::NO_CONTENT))
@@ -210,24 +228,29 @@ impl Handler {
     }
 }
 
-fn priority(text: &str) -> Result<i16> {
+fn priority<'de, D: Deserializer<'de>>(given: D) -> Result<i16, D::Error> {
     let most = limits::LOCK_PRIORITY;
-    let given = text
-        .parse()
-        .ok()
-        .filter(|given| (-most..=most).contains(given));
-    given.ok_or_else(|| {
-        ApiError::invalid(format!(
-            "`priority` must be an integer from -{most} to {most}, not {text:?}"
-        ))
+    values::one(
+        given,
+        format!("an integer from -{most} to {most}"),
+        |text| {
+            let priority = text.parse::<i16>().ok();
+            priority.filter(|priority| (-most..=most).contains(priority))
+        },
+    )
+}
+
+fn timeout<'de, D: Deserializer<'de>>(given: D) -> Result<Option<Duration>, D::Error> {
+    values::last(given, |text| {
+        humantime::parse_duration(text).map_err(|_| {
+            format!(
+                "must be a duration such as 0s, 500ms or 30s, not {text:?}; omit it to wait \
+                 indefinitely"
+            )
+        })
     })
 }
 
-fn timeout(text: &str) -> Result<Duration> {
-    humantime::parse_duration(text).map_err(|_| {
-        ApiError::invalid(format!(
-            "`timeout` must be a duration such as 0s, 500ms or 30s, not {text:?}; omit it to wait \
-             indefinitely"
-        ))
-    })
+fn answer_timeout<'de, D: Deserializer<'de>>(given: D) -> Result<Option<Duration>, D::Error> {
+    values::duration_in(given, Duration::ZERO..=LONGEST_ANSWER)
 }

@@ -4,6 +4,7 @@ mod agreed;
 mod apps;
 mod calls;
 mod downgrade;
+mod endpoint;
 mod filter;
 mod handler;
 mod history;
@@ -30,21 +31,24 @@ mod timing;
 mod version;
 mod waiting;
 
+use std::time::Duration;
+
 use hyper::body::Bytes;
 use hyper::header::{HeaderMap, HeaderValue, X_CONTENT_TYPE_OPTIONS};
 use hyper::{Method, Request, Response, StatusCode};
 use muster_client::shapes::Reloaded;
-use muster_swim::AskError;
+use muster_swim::{AskError, Drain, LockLedgerRequest};
 
+use self::endpoint::Endpoint;
 use self::handler::{RequestBody, Result, json, whole};
-use self::services::Form;
-use self::table::{Endpoint, Route};
+use self::ledgers::LedgersParameters;
+use self::table::Match;
 use super::body::ResponseBody;
 use super::error::{ApiError, Kind};
 use super::listener::slots::Usage;
 use super::listener::{Caller, ListenerName, Traffic};
 use super::request::client_clock::ClientClock;
-use super::request::query::parameters;
+use super::request::query::Query;
 use crate::access::Class;
 use crate::agent::{CommandError, RunOf};
 use crate::history::Operation;
@@ -52,7 +56,7 @@ use crate::settings::RestartPolicy;
 
 pub(super) use self::handler::Handler;
 #[cfg(test)]
-pub(super) use self::table::ROUTES;
+pub(super) use self::table::{ROUTES, Route};
 
 /// The OpenAPI description, served at `/v1/openapi.json`.
 const DESCRIPTION: &str = include_str!("../openapi.json");
@@ -64,30 +68,18 @@ impl Handler {
 
     /// The limit that a request counts against.
     pub(super) fn usage<B>(&self, caller: &Caller, request: &Request<B>) -> Usage {
-        let lasting = [
-            Endpoint::Lock,
-            Endpoint::Run,
-            Endpoint::ShardGroup,
-            Endpoint::App,
-            Endpoint::Inbox,
-            Endpoint::Call,
-        ];
-        let method = request.method();
-        let Ok(Route {
-            endpoint, class, ..
-        }) = self.route(request.uri().path(), method)
-        else {
+        let (method, uri) = (request.method(), request.uri());
+        let Ok(Match { route, class, .. }) = self.route(uri.path(), method) else {
             return Usage::Read;
         };
-        let blocks = |query| waiting::is_blocking(endpoint, query);
+        let endpoint = || Query::decode(uri.query().unwrap_or_default()).and_then(route.parse);
         match class {
-            Class::Read if endpoint == Endpoint::Events => Usage::Watch,
-            Class::Read if request.uri().query().is_some_and(blocks) => Usage::Watch,
+            Class::Read if endpoint().is_ok_and(|endpoint| endpoint.is_watch()) => Usage::Watch,
             Class::Read => Usage::Read,
             Class::App | Class::Admin if caller.require(class, &self.rules(), method).is_err() => {
                 Usage::Read
             }
-            Class::App if lasting.contains(&endpoint) && method == Method::POST => Usage::Session,
+            Class::App if route.is_session => Usage::Session,
             Class::App => Usage::App,
             Class::Admin => Usage::Admin,
         }
@@ -153,12 +145,12 @@ impl Handler {
         request: Request<B>,
     ) -> Result<Response<ResponseBody>> {
         let (head, body) = request.into_parts();
-        let route = self.route(head.uri.path(), &head.method);
+        let found = self.route(head.uri.path(), &head.method);
         // Only a client with read access learns which paths exist.
-        let needed = route.as_ref().map_or(Class::Read, |route| route.class);
+        let needed = found.as_ref().map_or(Class::Read, |found| found.class);
         caller.admit(&head, needed, &self.rules())?;
         if self.listener == ListenerName::Monitoring
-            && !(route.as_ref()).is_ok_and(|route| route.endpoint.is_for_monitoring())
+            && !(found.as_ref()).is_ok_and(|found| found.route.is_for_monitoring)
         {
             let detail = "this address serves only GET /healthz, /readyz and /metrics; use the \
                 agent's UNIX socket, or the address in its setting `http`";
@@ -169,172 +161,126 @@ impl Handler {
         {
             return Ok(page?.map(ResponseBody::Whole));
         }
-        let Route {
-            endpoint,
+        let Match {
+            route,
             class,
             arguments,
-        } = route?;
+        } = found?;
         let mut arguments = arguments.into_iter();
         let argument = arguments.next().unwrap_or_default();
         let second = arguments.next().unwrap_or_default();
-        let query = parameters(head.uri.query().unwrap_or_default())
-            .map_err(|error| ApiError::invalid(format!("invalid query: {error}")))?;
+        let query = Query::decode(head.uri.query().unwrap_or_default())?;
         caller.require(class, &self.rules(), &head.method)?;
-        if class == Class::App {
-            if let Some((kind, position)) = endpoint.right()
-                && !self.is_about_own_holding(caller, (endpoint, &head.method), &argument, &query)
-            {
-                self.require_right(caller, kind, [&argument, &second][position])
-                    .await?;
-            }
-            self.require_owner(
-                caller,
-                (endpoint, &head.method),
-                (&argument, &second),
-                &query,
-            )
-            .await?;
+        // A missing right is reported before an invalid parameter.
+        let endpoint = (route.parse)(query);
+        let is_own = |endpoint| self.is_about_own_holding(caller, endpoint, &argument);
+        if class == Class::App
+            && let Some(right) = route.right
+            && !endpoint.as_ref().is_ok_and(is_own)
+        {
+            let name = [&argument, &second][right.argument];
+            self.require_right(caller, right.kind, name).await?;
         }
-        let deletes = head.method == Method::DELETE;
-        let posts = head.method == Method::POST;
-        let takes_no_parameters = match endpoint {
-            Endpoint::Members
-            | Endpoint::Member
-            | Endpoint::Events
-            | Endpoint::Ring
-            | Endpoint::Rtt
-            | Endpoint::History
-            | Endpoint::Coordinator
-            | Endpoint::Call
-            | Endpoint::Inbox
-            | Endpoint::Answered
-            | Endpoint::Ledgers
-            | Endpoint::WriteLedger
-            | Endpoint::Ledger
-            | Endpoint::LockValue
-            | Endpoint::LockLedger
-            | Endpoint::LockFailure
-            | Endpoint::LostLock
-            | Endpoint::LostShards
-            | Endpoint::Failover
-            | Endpoint::MoveLock
-            | Endpoint::Run
-            | Endpoint::FailShards
-            | Endpoint::ShardGroup
-            | Endpoint::ReleaseShards
-            | Endpoint::LeaveGroup
-            | Endpoint::Services
-            | Endpoint::Service
-            | Endpoint::PrometheusTargets
-            | Endpoint::Recover
-            | Endpoint::AppCheck
-            | Endpoint::Apps => false,
-            Endpoint::Downgrade | Endpoint::Drain | Endpoint::PauseLock => deletes,
-            Endpoint::Key => !deletes,
-            Endpoint::Lock => !deletes && !posts,
-            Endpoint::Status
-            | Endpoint::Evidence
-            | Endpoint::Problems
-            | Endpoint::Dismiss
-            | Endpoint::Locks
-            | Endpoint::LockWaiters
-            | Endpoint::MissedRun
-            | Endpoint::MissedWorker
-            | Endpoint::ShardGroups
-            | Endpoint::Tags
-            | Endpoint::Tag
-            | Endpoint::App
-            | Endpoint::AppHealth
-            | Endpoint::AppQuorum
-            | Endpoint::DrainApp
-            | Endpoint::Begin
-            | Endpoint::Join
-            | Endpoint::Leave
-            | Endpoint::Reload
-            | Endpoint::Keys
-            | Endpoint::PrimaryKey
-            | Endpoint::Description
-            | Endpoint::Metrics
-            | Endpoint::Healthz
-            | Endpoint::Readyz => true,
-        };
-        if takes_no_parameters {
-            no_parameters(&query)?;
+        let endpoint = endpoint?;
+        if class == Class::App {
+            self.require_owner(caller, &endpoint, &argument, &second)
+                .await?;
         }
         match endpoint {
             Endpoint::Status => self.status_for(StatusCode::OK, Some(caller.class(&self.rules()))),
-            Endpoint::Members => self.members(&query).await,
-            Endpoint::Member if deletes => self.remove(caller, argument, &query).await,
-            Endpoint::Member => self.member(&argument, &query).await,
+            Endpoint::Members(parameters) => self.members(parameters).await,
+            Endpoint::RemoveMember(parameters) => self.remove(caller, argument, parameters).await,
+            Endpoint::Member(parameters) => self.member(&argument, parameters).await,
             Endpoint::Evidence => self.evidence(&argument),
-            Endpoint::Ring => self.ring(&query),
-            Endpoint::History => self.history(&query).await,
+            Endpoint::Ring(parameters) => self.ring(parameters),
+            Endpoint::History(parameters) => self.history(parameters).await,
             Endpoint::Problems => self.problems().await,
             Endpoint::Dismiss => self.dismiss(&argument).await,
-            Endpoint::Rtt => self.rtt(&query).await,
-            Endpoint::Coordinator => self.coordinator(&query).await,
-            Endpoint::Events => self.events(&query, &head.headers).await,
-            Endpoint::Tags if posts => self.change_tags(caller, &head.headers, body).await,
+            Endpoint::Rtt(parameters) => self.rtt(parameters).await,
+            Endpoint::Coordinator(parameters) => self.coordinator(parameters).await,
+            Endpoint::Events(parameters) => self.events(parameters, &head.headers).await,
+            Endpoint::ChangeTags => self.change_tags(caller, &head.headers, body).await,
             Endpoint::Tags => self.tags(),
-            Endpoint::Tag if deletes => self.remove_tag(argument).await,
-            Endpoint::Tag => {
+            Endpoint::RemoveTag => self.remove_tag(argument).await,
+            Endpoint::SetTag => {
                 let value = self.tag_value(&head.headers, body).await?;
                 self.set_tag(argument, value).await
             }
-            Endpoint::Apps => self.apps(&query),
-            Endpoint::App if deletes => self.end_app(caller, argument, &head.headers, body).await,
-            Endpoint::App => self.attach(caller, argument, &head.headers, body).await,
-            Endpoint::AppCheck => {
-                self.report_check(caller, &argument, &query, &head.headers, body)
+            Endpoint::Apps(parameters) => self.apps(parameters),
+            Endpoint::EndApp => self.end_app(caller, argument, &head.headers, body).await,
+            Endpoint::AttachApp => self.attach(caller, argument, &head.headers, body).await,
+            Endpoint::AppCheck(parameters) => {
+                self.report_check(caller, &argument, parameters, &head.headers, body)
                     .await
             }
             Endpoint::AppQuorum => self.check_quorum(&argument, &head.headers).await,
             Endpoint::AppHealth => self.report_app(caller, argument, &head.headers, body).await,
-            Endpoint::DrainApp => {
-                self.confirm_own_attachment(caller, &argument)?;
-                self.drain_app(argument, !deletes).await
-            }
-            Endpoint::Drain => self.drain_member(!deletes, &query).await,
-            Endpoint::Services => self.services(Form::All, &query).await,
-            Endpoint::Service => self.services(Form::One(argument), &query).await,
-            Endpoint::PrometheusTargets => self.services(Form::Prometheus, &query).await,
-            Endpoint::Call => {
+            Endpoint::DrainApp => self.drain_app(caller, argument, true).await,
+            Endpoint::UndrainApp => self.drain_app(caller, argument, false).await,
+            Endpoint::Drain(parameters) => self.drain_member(parameters.drain()).await,
+            Endpoint::Undrain => self.drain_member(Drain::Off).await,
+            Endpoint::Services(parameters) => self.services(None, parameters).await,
+            Endpoint::Service(parameters) => self.services(Some(argument), parameters).await,
+            Endpoint::PrometheusTargets(parameters) => self.prometheus_targets(parameters).await,
+            Endpoint::Call(parameters) => {
                 let clock = ClientClock::of(&head.headers)?;
-                self.call(caller, (&argument, &second), &query, clock, body)
+                self.call(caller, (&argument, &second), parameters, clock, body)
                     .await
             }
-            Endpoint::Inbox => self.inbox(&argument, &query, &head).await,
-            Endpoint::Begin => self.begin_call(caller, &argument).await,
-            Endpoint::Answered => self.answer_call(caller, &argument, &query, body).await,
-            Endpoint::Ledgers => self.left_ledgers(caller, &query).await,
-            Endpoint::WriteLedger => {
-                self.write_ledger(caller, &argument, &query, &head.headers, body)
+            Endpoint::Inbox(parameters) => self.inbox(&argument, parameters, &head).await,
+            Endpoint::BeginCall => self.begin_call(caller, &argument).await,
+            Endpoint::AnswerCall(parameters) => {
+                self.answer_call(caller, &argument, parameters, body).await
+            }
+            Endpoint::Ledgers(LedgersParameters { .. }) => self.left_ledgers(caller).await,
+            Endpoint::WriteLedger(parameters) => {
+                self.write_ledger(caller, &argument, parameters, &head.headers, body)
                     .await
             }
-            Endpoint::Ledger if deletes => self.drop_ledger(&argument, &second, &query).await,
-            Endpoint::Ledger => self.ledger(&argument, &second, &query).await,
+            Endpoint::DropLedger(parameters) => {
+                self.drop_ledger(&argument, &second, &parameters).await
+            }
+            Endpoint::Ledger(parameters) => self.ledger(&argument, &second, &parameters).await,
             Endpoint::Locks => self.locks().await,
-            Endpoint::Lock if posts => self.acquire_lock(&argument, &query, &head).await,
-            Endpoint::Lock if deletes => self.revoke_lock(caller, &argument, &query).await,
+            Endpoint::AcquireLock(parameters) => {
+                self.acquire_lock(&argument, parameters, &head).await
+            }
+            Endpoint::RevokeLock(parameters) => {
+                self.revoke_lock(caller, &argument, parameters).await
+            }
             Endpoint::Lock => self.show_lock(&argument).await,
-            Endpoint::LockLedger => {
-                self.lock_ledger(&head.method, &argument, &query, body)
+            Endpoint::LockLedger(holder) => {
+                self.lock_ledger(&argument, holder.token, LockLedgerRequest::Read)
+                    .await
+            }
+            Endpoint::WriteLockLedger(parameters) => {
+                self.write_lock_ledger(&argument, parameters, body).await
+            }
+            Endpoint::DropLockLedger(holder) => {
+                self.lock_ledger(&argument, holder.token, LockLedgerRequest::Delete)
                     .await
             }
             Endpoint::LockWaiters => self.lock_waiters(&argument).await,
-            Endpoint::LockValue => self.publish_lock(&argument, &query, body).await,
-            Endpoint::LockFailure => self.fail_lock(&argument, &query, &head.headers, body).await,
-            Endpoint::Failover => {
-                self.propose_failover(&argument, &query, &head.headers, body)
+            Endpoint::LockValue(holder) => self.publish_lock(&argument, holder.token, body).await,
+            Endpoint::LockFailure(holder) => {
+                self.fail_lock(&argument, holder.token, &head.headers, body)
                     .await
             }
-            Endpoint::PauseLock => self.pause_lock(caller, &argument, &query, deletes).await,
-            Endpoint::MoveLock => self.move_lock(caller, &argument, &query).await,
-            Endpoint::Run if posts => {
-                self.begin_run(caller, &argument, &query, &head.headers)
+            Endpoint::Failover(parameters) => {
+                self.propose_failover(&argument, parameters, &head.headers, body)
                     .await
             }
-            Endpoint::Run => self.end_run(&argument, &query).await,
+            Endpoint::PauseLock(parameters) => {
+                self.pause_lock(caller, &argument, parameters.length())
+                    .await
+            }
+            Endpoint::ResumeLock => self.pause_lock(caller, &argument, Duration::ZERO).await,
+            Endpoint::MoveLock(parameters) => self.move_lock(caller, &argument, parameters).await,
+            Endpoint::BeginRun(parameters) => {
+                self.begin_run(caller, &argument, parameters, &head.headers)
+                    .await
+            }
+            Endpoint::EndRun(parameters) => self.end_run(&argument, parameters).await,
             Endpoint::MissedRun => {
                 let lock = RunOf::Lock(crate::api::request::query::name("lock name", &argument)?);
                 self.record_missed_run(caller, lock, &head.headers, body)
@@ -345,46 +291,47 @@ impl Handler {
                 self.record_missed_run(caller, group, &head.headers, body)
                     .await
             }
-            Endpoint::LostLock => self.record_lost_lock(&argument, &query),
-            Endpoint::LostShards => self.record_lost_shards(&argument, &query),
-            Endpoint::FailShards => {
-                self.fail_shards(&argument, &query, &head.headers, body)
+            Endpoint::LostLock(holder) => self.record_lost_lock(&argument, holder.token),
+            Endpoint::LostShards(worker) => self.record_lost_shards(&argument, worker.session),
+            Endpoint::FailShards(worker) => {
+                self.fail_shards(&argument, worker.session, &head.headers, body)
                     .await
             }
             Endpoint::ShardGroups => self.shard_groups().await,
-            Endpoint::ShardGroup if posts => self.join_group(&argument, &query, &head, body).await,
-            Endpoint::ShardGroup => self.shard_table(&argument, &query).await,
-            Endpoint::ReleaseShards => {
-                self.release_shards(&argument, &query, &head.headers, body)
+            Endpoint::JoinGroup(parameters) => {
+                self.join_group(&argument, parameters, &head, body).await
+            }
+            Endpoint::ShardTable(parameters) => self.shard_table(&argument, parameters).await,
+            Endpoint::ReleaseShards(worker) => {
+                self.release_shards(&argument, worker.session, &head.headers, body)
                     .await
             }
-            Endpoint::LeaveGroup => self.leave_group(&argument, &query).await,
+            Endpoint::LeaveGroup(worker) => self.leave_group(&argument, worker.session).await,
             Endpoint::Join => {
                 let seeds = self.seeds(&head.headers, body).await?;
                 self.features.cluster.join(seeds).await?;
                 self.status(StatusCode::ACCEPTED)
             }
             Endpoint::Leave => self.leave().await,
-            Endpoint::Recover => {
-                let wait = agreed::recovery_wait(&query)?;
+            Endpoint::Recover(parameters) => {
                 let survivors = self.survivors(&head.headers, body).await?;
-                let cluster = &self.features.cluster;
-                cluster.recover(survivors, wait.unwrap_or_default()).await?;
+                let wait = parameters.wait.unwrap_or_default();
+                self.features.cluster.recover(survivors, wait).await?;
                 self.record_operation(caller, Operation::ClusterRecovered, None)
                     .await;
                 self.status(StatusCode::ACCEPTED)
             }
-            Endpoint::Downgrade if deletes => self.cancel_downgrade().await,
-            Endpoint::Downgrade => self.downgrade(&query).await,
+            Endpoint::CancelDowngrade => self.cancel_downgrade().await,
+            Endpoint::Downgrade(parameters) => self.downgrade(parameters).await,
             Endpoint::Reload => {
                 let names = self.features.control.reload().await?;
                 let restart_needed = names.into_iter().map(str::to_owned).collect();
                 json(StatusCode::OK, &Reloaded { restart_needed })
             }
-            Endpoint::Keys if posts => self.add_key(&head.headers, body).await,
+            Endpoint::AddKey => self.add_key(&head.headers, body).await,
             Endpoint::Keys => self.keys().await,
-            Endpoint::Key if deletes => self.remove_key(&argument, &query).await,
-            Endpoint::Key => self.spread_key(&argument).await,
+            Endpoint::RemoveKey(parameters) => self.remove_key(&argument, parameters).await,
+            Endpoint::SpreadKey => self.spread_key(&argument).await,
             Endpoint::PrimaryKey => self.use_key(caller, &argument).await,
             Endpoint::Description => Ok(whole(
                 StatusCode::OK,
@@ -431,16 +378,6 @@ fn is_begin_or_answer(path: &str) -> bool {
 
 fn is_change(method: &Method) -> bool {
     *method != Method::GET && *method != Method::HEAD
-}
-
-fn no_parameters(query: &[(String, String)]) -> Result<()> {
-    match query.first() {
-        None => Ok(()),
-        Some((key, _)) => {
-            let detail = format!("this route takes no parameters; remove {key:?}");
-            Err(ApiError::invalid(detail))
-        }
-    }
 }
 
 fn is_check_result(path: &str) -> bool {

@@ -3,20 +3,14 @@
 //! The name of an app and the token of a lock are public, and the ID of a call is easy to guess, so
 //! they prove nothing. A shard worker's session is a secret, and needs no check here.
 
-use hyper::Method;
 use muster_swim::{
     AppError, Attachment, LedgerAnswer, LedgerError, LedgerId, LedgerPick, LedgerRequest,
     LockError, NewLedger, OfferError, OfferId, Token,
 };
 
+use super::endpoint::Endpoint;
 use super::handler::{Handler, Result};
-use super::leases::required_token;
 use super::ledgers::pick;
-use super::lock_ledgers::ledger_parameters;
-use super::runs::run_token;
-use super::shards::required_session;
-use super::succession::failover_parameters;
-use super::table::Endpoint;
 use crate::access::{Class, Peer};
 use crate::agent::CommandError;
 use crate::api::error::{ApiError, Kind};
@@ -27,43 +21,44 @@ use crate::api::state::sessions::Holding;
 use crate::shapes;
 
 impl Handler {
+    #[allow(
+        clippy::wildcard_enum_match_arm,
+        reason = "most endpoints change no holding"
+    )]
     pub(super) async fn require_owner(
         &self,
         caller: &Caller,
-        (endpoint, method): (Endpoint, &Method),
-        (first, second): (&str, &str),
-        query: &[(String, String)],
+        endpoint: &Endpoint,
+        first: &str,
+        second: &str,
     ) -> Result<()> {
         let Some(peer) = self.limited_peer(caller) else {
             return Ok(());
         };
-        match (endpoint, method) {
-            (Endpoint::App, &Method::DELETE)
-            | (
-                Endpoint::AppHealth
-                | Endpoint::AppCheck
-                | Endpoint::DrainApp
-                | Endpoint::WriteLedger,
-                _,
-            ) => self.require_own_app(peer, first),
-            (Endpoint::Failover, _) => {
-                self.require_own_lock(peer, first, failover_parameters(query)?.0)
+        match endpoint {
+            Endpoint::EndApp
+            | Endpoint::AppHealth
+            | Endpoint::AppCheck(_)
+            | Endpoint::DrainApp
+            | Endpoint::UndrainApp
+            | Endpoint::WriteLedger(_) => self.require_own_app(peer, first),
+            Endpoint::LockValue(holder)
+            | Endpoint::LockFailure(holder)
+            | Endpoint::LostLock(holder) => self.require_own_lock(peer, first, holder.token).await,
+            Endpoint::Failover(failover) => {
+                self.require_own_lock(peer, first, failover.token).await
+            }
+            Endpoint::LockLedger(holder) | Endpoint::DropLockLedger(holder) => {
+                self.require_own_lock_ledger(peer, first, holder.token)
                     .await
             }
-            (Endpoint::LockValue | Endpoint::LockFailure | Endpoint::LostLock, _) => {
-                self.require_own_lock(peer, first, required_token(query)?)
-                    .await
+            Endpoint::WriteLockLedger(write) => {
+                self.require_own_lock_ledger(peer, first, write.token).await
             }
-            (Endpoint::LockLedger, _) => {
-                self.require_own_lock_ledger(peer, first, ledger_parameters(method, query)?.0)
-                    .await
-            }
-            (Endpoint::Run, &Method::POST) => {
-                self.require_own_lock(peer, first, run_token(query)?).await
-            }
-            (Endpoint::Run, _) => self.require_own_run(peer, first, run_token(query)?).await,
-            (Endpoint::Ledger, &Method::DELETE) => {
-                self.require_own_or_orphaned(peer, pick(first, second, query)?)
+            Endpoint::BeginRun(run) => self.require_own_lock(peer, first, run.token).await,
+            Endpoint::EndRun(run) => self.require_own_run(peer, first, run.token).await,
+            Endpoint::DropLedger(ledger) => {
+                self.require_own_or_orphaned(peer, pick(first, second, ledger)?)
                     .await
             }
             _ => Ok(()),
@@ -73,38 +68,42 @@ impl Handler {
     /// Whether a request acts on what its user holds already, which takes no right. After a reload
     /// that removes the right, a worker could otherwise not release its shards, and the clean exit
     /// of an app would count as a loss.
+    #[allow(
+        clippy::wildcard_enum_match_arm,
+        reason = "most endpoints concern no holding"
+    )]
     pub(super) fn is_about_own_holding(
         &self,
         caller: &Caller,
-        (endpoint, method): (Endpoint, &Method),
+        endpoint: &Endpoint,
         name: &str,
-        query: &[(String, String)],
     ) -> bool {
         let Some(peer) = caller.peer() else {
             return false;
         };
-        match (endpoint, method) {
-            (Endpoint::App, &Method::DELETE)
-            | (Endpoint::AppHealth | Endpoint::AppCheck | Endpoint::DrainApp, _) => {
+        let holds = |token| self.sessions.is_held_by(&Holding::Lock(token), peer.uid);
+        match endpoint {
+            Endpoint::EndApp
+            | Endpoint::AppHealth
+            | Endpoint::AppCheck(_)
+            | Endpoint::DrainApp
+            | Endpoint::UndrainApp => {
                 self.is_attached(name) && self.require_own_app(peer, name).is_ok()
             }
-            (
-                Endpoint::LockValue
-                | Endpoint::LockLedger
-                | Endpoint::LockFailure
-                | Endpoint::LostLock
-                | Endpoint::Failover
-                | Endpoint::Run,
-                _,
-            ) => run_token(query)
-                .is_ok_and(|token| self.sessions.is_held_by(&Holding::Lock(token), peer.uid)),
-            (
-                Endpoint::ReleaseShards
-                | Endpoint::FailShards
-                | Endpoint::LeaveGroup
-                | Endpoint::LostShards,
-                _,
-            ) => required_session(query).is_ok(),
+            Endpoint::LockValue(holder)
+            | Endpoint::LockLedger(holder)
+            | Endpoint::DropLockLedger(holder)
+            | Endpoint::LockFailure(holder)
+            | Endpoint::LostLock(holder) => holds(holder.token),
+            Endpoint::WriteLockLedger(write) => holds(write.token),
+            Endpoint::Failover(failover) => holds(failover.token),
+            Endpoint::BeginRun(run) => holds(run.token),
+            Endpoint::EndRun(run) => holds(run.token),
+            // These require the worker's session.
+            Endpoint::ReleaseShards(_)
+            | Endpoint::FailShards(_)
+            | Endpoint::LeaveGroup(_)
+            | Endpoint::LostShards(_) => true,
             _ => false,
         }
     }

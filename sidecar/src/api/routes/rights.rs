@@ -4,7 +4,7 @@ use hyper::Method;
 use hyper::http::request::Parts;
 
 use super::handler::{Handler, Result};
-use super::table::{self, Endpoint, Route};
+use super::table::{self, Match};
 use crate::access::{Class, Requester, RightKind};
 use crate::api::error::{ApiError, Kind};
 use crate::api::listener::Caller;
@@ -12,13 +12,13 @@ use crate::api::listener::admission::Admission;
 
 impl Handler {
     /// Finds a request's route. A tag needs an administrator, unless rights say who may set it.
-    pub(super) fn route(&self, path: &str, method: &Method) -> Result<Route> {
-        let mut route = table::find(path, method)?;
-        let is_of_tags = matches!(route.endpoint, Endpoint::Tag | Endpoint::Tags);
-        if is_of_tags && route.class == Class::Admin && self.rules().lists.rights.is_set() {
-            route.class = Class::App;
+    pub(super) fn route(&self, path: &str, method: &Method) -> Result<Match> {
+        let mut found = table::find(path, method)?;
+        let is_of_tags = found.route.path.starts_with("/v1/tags");
+        if is_of_tags && found.class == Class::Admin && self.rules().lists.rights.is_set() {
+            found.class = Class::App;
         }
-        Ok(route)
+        Ok(found)
     }
 
     /// What a lasting request needs for as long as it is open. `None` if no reload can take that.
@@ -29,14 +29,13 @@ impl Handler {
         if peer.is_always_admin() {
             return None;
         }
-        let mut route = self.route(head.uri.path(), &head.method).ok()?;
+        let mut found = self.route(head.uri.path(), &head.method).ok()?;
+        let right = found.route.right;
+        let is_inbox = right.is_some_and(|right| right.kind == RightKind::Answer);
         Some(Admission::Local {
             peer: peer.clone(),
-            class: route.class,
-            topic: route
-                .arguments
-                .pop()
-                .filter(|_| route.endpoint == Endpoint::Inbox),
+            class: found.class,
+            topic: found.arguments.pop().filter(|_| is_inbox),
         })
     }
 

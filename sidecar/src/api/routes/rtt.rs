@@ -2,30 +2,37 @@
 
 use hyper::{Response, StatusCode};
 use muster_swim::limits;
+use serde::Deserialize;
 
-use super::handler::{Handler, Result, json, unknown_parameter};
+use super::handler::{Handler, Result, json};
 use crate::agent::Selection;
 use crate::api::body::ResponseBody;
 use crate::api::error::{ApiError, Kind};
 use crate::api::request::query::name;
 
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct RttParameters {
+    /// An empty value selects the members without a zone.
+    zone: Vec<String>,
+    member: Vec<String>,
+}
+
 impl Handler {
-    pub(super) async fn rtt(&self, query: &[(String, String)]) -> Result<Response<ResponseBody>> {
+    pub(super) async fn rtt(&self, parameters: RttParameters) -> Result<Response<ResponseBody>> {
         let mut selection = Selection::default();
-        for (key, value) in query {
-            match key.as_str() {
-                "zone" => {
-                    let zone = Some(value.clone()).filter(|zone| !zone.is_empty());
-                    selection.zones.insert(zone);
-                }
-                "member" if self.handle.read(|node| node.member(value).is_none()) => {
-                    let detail =
-                        format!("no member {value:?} is known to this agent; see `muster members`");
-                    return Err(ApiError::new(Kind::NoSuchMember, detail));
-                }
-                "member" => drop(selection.members.insert(name("member", value)?)),
-                _ => return Err(unknown_parameter(key, "zone and member")),
+        for zone in parameters.zone {
+            selection
+                .zones
+                .insert(Some(zone).filter(|zone| !zone.is_empty()));
+        }
+        for member in &parameters.member {
+            if self.handle.read(|node| node.member(member).is_none()) {
+                let detail =
+                    format!("no member {member:?} is known to this agent; see `muster members`");
+                return Err(ApiError::new(Kind::NoSuchMember, detail));
             }
+            selection.members.insert(name("member", member)?);
         }
         let (named, most) = (selection.members.len(), limits::LATENCY_MEMBERS);
         if named > most {

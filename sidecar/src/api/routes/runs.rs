@@ -5,41 +5,60 @@ use std::time::Duration;
 use hyper::{HeaderMap, Response, StatusCode};
 use muster_client::shapes::MissedRun;
 use muster_swim::{LockError, LockOperation, RunOutcome, Token};
+use serde::Deserialize;
 
-use super::handler::{Handler, RequestBody, Result, empty, json, unknown_parameter};
-use super::leases::required_token;
+use super::handler::{Handler, RequestBody, Result, empty, json};
 use crate::agent::{CommandError, RunOf};
 use crate::api::body::ResponseBody;
 use crate::api::error::{ApiError, Kind};
 use crate::api::listener::Caller;
 use crate::api::request::client_clock::ClientClock;
-use crate::api::request::query::name;
+use crate::api::request::query::{name, values};
 use crate::shapes;
 
 const MISSED_BYTES: usize = 16 * 1024;
 
 const MISSED_EXAMPLE: &str = r#"{"detail":"no coordinator answers"}"#;
 
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct RunParameters {
+    #[serde(deserialize_with = "values::token")]
+    pub(super) token: Token,
+    #[serde(deserialize_with = "values::duration")]
+    min_hold: Duration,
+    #[serde(default, deserialize_with = "values::boot_time")]
+    due: Option<f64>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct RunEndParameters {
+    #[serde(deserialize_with = "values::token")]
+    pub(super) token: Token,
+    #[serde(default, deserialize_with = "values::text")]
+    state: Option<String>,
+    #[serde(default, deserialize_with = "values::exit_status")]
+    status: Option<u8>,
+}
+
 impl Handler {
     pub(super) async fn begin_run(
         &self,
         caller: &Caller,
         of: &str,
-        query: &[(String, String)],
+        parameters: RunParameters,
         headers: &HeaderMap,
     ) -> Result<Response<ResponseBody>> {
-        let held = (name("lock name", of)?, run_token(query)?);
-        let (mut min_hold, mut due) = (None, None);
-        for (key, value) in query {
-            match key.as_str() {
-                "token" => {}
-                "min_hold" => min_hold = humantime::parse_duration(value).ok(),
-                "due" => due = Some(past_time(value, ClientClock::of(headers)?)?),
-                _ => return Err(unknown_parameter(key, "token, min_hold, due")),
-            }
-        }
-        let min_hold = min_hold
-            .ok_or_else(|| ApiError::invalid("`min_hold` must be a duration, such as 30s"))?;
+        let RunParameters {
+            token,
+            min_hold,
+            due,
+        } = parameters;
+        let held = (name("lock name", of)?, token);
+        let due = due
+            .map(|due| past_time(due, ClientClock::of(headers)?))
+            .transpose()?;
         let user = self.user_of(caller).await;
         match self
             .features
@@ -59,13 +78,12 @@ impl Handler {
     pub(super) async fn end_run(
         &self,
         of: &str,
-        query: &[(String, String)],
+        parameters: RunEndParameters,
     ) -> Result<Response<ResponseBody>> {
-        let (name, token, outcome) = (name("lock name", of)?, run_token(query)?, outcome(query)?);
         let end = LockOperation::EndRun {
-            name,
-            token,
-            outcome,
+            name: name("lock name", of)?,
+            token: parameters.token,
+            outcome: outcome(&parameters)?,
         };
         self.features.locks.operate(end).await?;
         Ok(empty(StatusCode::NO_CONTENT))
@@ -90,37 +108,21 @@ impl Handler {
     }
 }
 
-pub(super) fn run_token(query: &[(String, String)]) -> Result<Token> {
-    let tokens = query.iter().filter(|(key, _)| key == "token");
-    required_token(&tokens.cloned().collect::<Vec<_>>())
-}
-
 /// Converts a reading of the client's boot clock to one of the agent's.
-fn past_time(text: &str, clock: ClientClock) -> Result<Duration> {
-    let seconds = text.parse().ok();
-    let seconds = seconds.filter(|at| (0.0..=clock.now()).contains(at));
-    let time = seconds.map(|at| Duration::try_from_secs_f64(clock.convert_back(at)));
-    time.map(|time| time.unwrap_or_default()).ok_or_else(|| {
-        ApiError::invalid(format!(
-            "`due` must be a past reading of CLOCK_BOOTTIME in seconds, not {text:?}"
-        ))
-    })
+fn past_time(seconds: f64, clock: ClientClock) -> Result<Duration> {
+    if seconds > clock.now() {
+        return Err(ApiError::invalid(format!(
+            "`due` must be a past reading of CLOCK_BOOTTIME in seconds, not {seconds}"
+        )));
+    }
+    Ok(Duration::try_from_secs_f64(clock.convert_back(seconds)).unwrap_or_default())
 }
 
-fn outcome(query: &[(String, String)]) -> Result<RunOutcome> {
-    let (mut state, mut status) = ("", None);
-    for (key, value) in query {
-        match key.as_str() {
-            "token" => {}
-            "state" => state = value,
-            "status" => status = Some(value.parse()),
-            _ => return Err(unknown_parameter(key, "token, state, status")),
-        }
-    }
-    match (state, status.transpose()) {
-        ("exited", Ok(Some(status))) => Ok(RunOutcome::Exited(status)),
-        ("interrupted", Ok(_)) => Ok(RunOutcome::Interrupted),
-        ("not-started", Ok(_)) => Ok(RunOutcome::NotStarted),
+fn outcome(parameters: &RunEndParameters) -> Result<RunOutcome> {
+    match (parameters.state.as_deref(), parameters.status) {
+        (Some("exited"), Some(status)) => Ok(RunOutcome::Exited(status)),
+        (Some("interrupted"), _) => Ok(RunOutcome::Interrupted),
+        (Some("not-started"), _) => Ok(RunOutcome::NotStarted),
         _ => Err(ApiError::invalid(
             "`state` must be interrupted, not-started, or exited with a `status` from 0 to 255",
         )),

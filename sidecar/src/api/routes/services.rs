@@ -9,15 +9,15 @@ use hyper::body::Bytes;
 use hyper::{Response, StatusCode};
 use muster_client::shapes::Service;
 use muster_swim::{Drain, Endpoint};
-use serde::Serialize;
-use serde::Serializer;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use smol::Timer;
 use smol::future::or;
 
-use super::handler::{Handler, Result, empty, unknown_parameter, whole};
-use super::waiting::{duration, switch};
+use super::handler::{Handler, Result, empty, whole};
 use crate::api::body::ResponseBody;
 use crate::api::error::{ApiError, Kind};
+use crate::api::listener::Caller;
+use crate::api::request::query::values;
 use crate::catalog::{ServiceEntry, Snapshot, endpoint_hash, has_tags};
 use crate::shapes;
 
@@ -29,7 +29,7 @@ const WAIT: Duration = Duration::from_secs(30);
 
 /// The form of a response.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) enum Form {
+enum Form {
     #[default]
     All,
     One(String),
@@ -46,8 +46,6 @@ struct Selection {
     key: Option<String>,
     /// The zone whose endpoints come first.
     zone: Option<String>,
-    since: Option<u64>,
-    wait: Option<Duration>,
 }
 
 /// One element of Prometheus' `http_sd` format.
@@ -57,17 +55,101 @@ struct TargetGroup {
     labels: BTreeMap<String, String>,
 }
 
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct ServicesParameters {
+    tag: Vec<String>,
+    #[serde(deserialize_with = "values::switch")]
+    all: bool,
+    #[serde(deserialize_with = "values::text")]
+    key: Option<String>,
+    #[serde(deserialize_with = "values::switch")]
+    near: bool,
+    #[serde(deserialize_with = "cursor")]
+    since: Option<u64>,
+    #[serde(deserialize_with = "values::timeout")]
+    wait: Option<Duration>,
+}
+
+impl ServicesParameters {
+    pub(super) fn longest_wait(&self) -> Option<Duration> {
+        self.wait.or(self.since.map(|_| WAIT))
+    }
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct TargetsParameters {
+    service: Vec<String>,
+    tag: Vec<String>,
+    #[serde(deserialize_with = "values::switch")]
+    all: bool,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct DrainParameters {
+    #[serde(deserialize_with = "values::switch")]
+    locks: bool,
+}
+
+impl DrainParameters {
+    pub(super) fn drain(&self) -> Drain {
+        if self.locks {
+            Drain::WithLocks
+        } else {
+            Drain::On
+        }
+    }
+}
+
 impl Handler {
+    /// Lists the service `name`, or all services.
     pub(super) async fn services(
         &self,
-        form: Form,
-        query: &[(String, String)],
+        name: Option<String>,
+        parameters: ServicesParameters,
     ) -> Result<Response<ResponseBody>> {
-        let mut selection = self.selection(form, query)?;
-        let (since, wait) = (selection.since.take(), selection.wait.take());
+        let (since, wait) = (parameters.since, parameters.longest_wait());
+        let own_zone = || {
+            self.handle
+                .read(|node| node.identity().tags.value("zone").map(str::to_owned))
+        };
+        let selection = Selection {
+            form: name.clone().map_or(Form::All, Form::One),
+            names: Vec::from_iter(name),
+            tags: parameters.tag,
+            is_all: parameters.all,
+            key: parameters.key,
+            zone: parameters.near.then(own_zone).flatten(),
+        };
+        self.list_services(selection, since, wait).await
+    }
+
+    pub(super) async fn prometheus_targets(
+        &self,
+        parameters: TargetsParameters,
+    ) -> Result<Response<ResponseBody>> {
+        let selection = Selection {
+            form: Form::Prometheus,
+            names: parameters.service,
+            tags: parameters.tag,
+            is_all: parameters.all,
+            ..Selection::default()
+        };
+        self.list_services(selection, None, None).await
+    }
+
+    /// Waits up to `wait` for a list whose cursor is not `since`.
+    async fn list_services(
+        &self,
+        selection: Selection,
+        since: Option<u64>,
+        wait: Option<Duration>,
+    ) -> Result<Response<ResponseBody>> {
         let shared = self.service_answers.join(format!("{selection:?}"));
         let catalog = self.features.services.catalog();
-        if let Some(wait) = wait.or(since.map(|_| WAIT)) {
+        if let Some(wait) = wait {
             let changed = catalog.until(|snapshot| {
                 Some(selection.index(snapshot)) != since && selection.refusal(snapshot).is_none()
             });
@@ -113,68 +195,18 @@ impl Handler {
 
     pub(super) async fn drain_app(
         &self,
+        caller: &Caller,
         app: String,
         is_draining: bool,
     ) -> Result<Response<ResponseBody>> {
+        self.confirm_own_attachment(caller, &app)?;
         self.features.services.drain_app(app, is_draining).await?;
         Ok(empty(StatusCode::NO_CONTENT))
     }
 
-    pub(super) async fn drain_member(
-        &self,
-        is_draining: bool,
-        query: &[(String, String)],
-    ) -> Result<Response<ResponseBody>> {
-        let mut drain = if is_draining { Drain::On } else { Drain::Off };
-        for (key, value) in query {
-            match key.as_str() {
-                "locks" if switch(key, value)? => drain = Drain::WithLocks,
-                "locks" => {}
-                _ => return Err(unknown_parameter(key, "locks")),
-            }
-        }
+    pub(super) async fn drain_member(&self, drain: Drain) -> Result<Response<ResponseBody>> {
         self.features.services.drain_member(drain).await?;
         Ok(empty(StatusCode::NO_CONTENT))
-    }
-
-    fn selection(&self, form: Form, query: &[(String, String)]) -> Result<Selection> {
-        let mut selection = Selection::default();
-        for (key, value) in query {
-            match (key.as_str(), &form) {
-                ("tag", _) => selection.tags.push(value.clone()),
-                ("all", _) => selection.is_all = switch(key, value)?,
-                ("service", Form::Prometheus) => selection.names.push(value.clone()),
-                (_, Form::Prometheus) => {
-                    return Err(unknown_parameter(key, "service, tag and all"));
-                }
-                ("key", _) => selection.key = Some(value.clone()),
-                ("near", _) => {
-                    let zone = self
-                        .handle
-                        .read(|node| node.identity().tags.value("zone").map(str::to_owned));
-                    selection.zone = if switch(key, value)? { zone } else { None };
-                }
-                ("wait", _) => selection.wait = Some(duration(key, value)?),
-                ("since", _) => {
-                    let invalid = |_| {
-                        ApiError::invalid(format!(
-                            "`since` must be a `cursor` of this route, not {value:?}"
-                        ))
-                    };
-                    selection.since = Some(value.parse().map_err(invalid)?);
-                }
-                _ => {
-                    return Err(unknown_parameter(
-                        key,
-                        "tag, all, key, near, since and wait",
-                    ));
-                }
-            }
-        }
-        if let Form::One(name) = &form {
-            selection.names.push(name.clone());
-        }
-        Ok(Selection { form, ..selection })
     }
 }
 
@@ -308,4 +340,10 @@ fn target_group(endpoint: &Endpoint) -> TargetGroup {
             .map(|(key, value)| (label(&key), value.to_owned()))
             .collect(),
     }
+}
+
+fn cursor<'de, D: Deserializer<'de>>(given: D) -> Result<Option<u64>, D::Error> {
+    values::one(given, "a `cursor` of this route", |text| {
+        text.parse::<u64>().ok()
+    })
 }

@@ -9,8 +9,9 @@ use muster_client::shapes::{FailedShard, FailedShards, ShardTokens};
 use muster_swim::{
     Name, NewWorker, ShardAnswer, ShardError, ShardQuery, Token, WorkerId, WorkerUpdate, limits,
 };
+use serde::{Deserialize, Deserializer};
 
-use super::handler::{Handler, Result, empty, json, unknown_parameter};
+use super::handler::{Handler, Result, empty, json};
 use super::handler::{RequestBody, lines};
 use super::leases::{ResumeParameters, failure};
 use crate::agent::Resumption;
@@ -18,12 +19,45 @@ use crate::api::body::ResponseBody;
 use crate::api::body::lease::LeaseStream;
 use crate::api::body::shard_worker::WorkerBody;
 use crate::api::error::ApiError;
-use crate::api::request::query::{name, number};
+use crate::api::request::query::{name, values};
 use crate::api::state::secrets::LeaseKind;
 use crate::shapes;
 
 /// The size limit for a list of shards: all shards of the largest group, as indented JSON.
 const SHARDS_BYTES: usize = 128 * limits::GROUP_SHARDS as usize;
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct JoinParameters {
+    #[serde(deserialize_with = "values::number")]
+    count: u64,
+    #[serde(default, deserialize_with = "values::name")]
+    worker: Option<Name>,
+    #[serde(default, deserialize_with = "values::duration")]
+    grace: Option<Duration>,
+    #[serde(default, deserialize_with = "values::duration")]
+    release_timeout: Option<Duration>,
+    #[serde(default, deserialize_with = "values::text")]
+    resume: Option<String>,
+    #[serde(default, deserialize_with = "values::text")]
+    until: Option<String>,
+}
+
+/// The parameters of the requests of a worker that has joined.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct WorkerParameters {
+    #[serde(deserialize_with = "session")]
+    pub(super) session: WorkerId,
+}
+
+/// At most one of these may be given, once.
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct ShardTableParameters {
+    key: Vec<String>,
+    shard: Vec<String>,
+}
 
 impl Handler {
     /// Adds a worker to a group, and streams its updates. An immediate refusal is reported as an
@@ -31,11 +65,17 @@ impl Handler {
     pub(super) async fn join_group<B: RequestBody>(
         &self,
         group: &str,
-        query: &[(String, String)],
+        parameters: JoinParameters,
         head: &Parts,
         body: B,
     ) -> Result<Response<ResponseBody>> {
-        let (new, resume) = worker_parameters(group, query)?;
+        let new = new_worker(group, &parameters)?;
+        let resume = ResumeParameters {
+            secret: parameters.resume.as_deref(),
+            until: parameters.until.as_deref(),
+            kind: LeaseKind::Worker,
+            state: "`acquired` or `renewed`",
+        };
         let (request, signed_shards) = self.lease_request(head, &resume)?;
         let start = async |resumption| {
             let owned = match &resumption {
@@ -73,11 +113,11 @@ impl Handler {
     pub(super) async fn release_shards<B: RequestBody>(
         &self,
         group: &str,
-        query: &[(String, String)],
+        worker: WorkerId,
         headers: &HeaderMap,
         body: B,
     ) -> Result<Response<ResponseBody>> {
-        let (group, worker) = (group_name(group)?, required_session(query)?);
+        let group = group_name(group)?;
         let shards = self.shard_tokens(headers, body).await?;
         self.features.shards.release(group, worker, shards).await?;
         Ok(empty(StatusCode::NO_CONTENT))
@@ -87,11 +127,11 @@ impl Handler {
     pub(super) async fn fail_shards<B: RequestBody>(
         &self,
         group: &str,
-        query: &[(String, String)],
+        worker: WorkerId,
         headers: &HeaderMap,
         body: B,
     ) -> Result<Response<ResponseBody>> {
-        let (group, worker) = (group_name(group)?, required_session(query)?);
+        let group = group_name(group)?;
         let example =
             r#"{"shards":[{"shard":3,"token":17,"reason":"error","detail":"no database"}]}"#;
         let given: FailedShards = self.document(headers, body, SHARDS_BYTES, example).await?;
@@ -106,9 +146,9 @@ impl Handler {
     pub(super) fn record_lost_shards(
         &self,
         group: &str,
-        query: &[(String, String)],
+        worker: WorkerId,
     ) -> Result<Response<ResponseBody>> {
-        let (group, worker) = (group_name(group)?, required_session(query)?);
+        let group = group_name(group)?;
         self.features.shards.record_loss(&group, worker)?;
         Ok(empty(StatusCode::NO_CONTENT))
     }
@@ -117,9 +157,9 @@ impl Handler {
     pub(super) async fn leave_group(
         &self,
         group: &str,
-        query: &[(String, String)],
+        worker: WorkerId,
     ) -> Result<Response<ResponseBody>> {
-        let (group, worker) = (group_name(group)?, required_session(query)?);
+        let group = group_name(group)?;
         self.features.shards.leave_group(group, worker).await?;
         Ok(empty(StatusCode::ACCEPTED))
     }
@@ -133,22 +173,16 @@ impl Handler {
     pub(super) async fn shard_table(
         &self,
         group: &str,
-        query: &[(String, String)],
+        parameters: ShardTableParameters,
     ) -> Result<Response<ResponseBody>> {
         let group = group_name(group)?;
-        let mut selected = None;
-        for (key, value) in query {
-            let one = match key.as_str() {
-                "key" => key_query(group.clone(), value),
-                "shard" => ShardQuery::Shard(group.clone(), shard_number(value)?),
-                _ => return Err(unknown_parameter(key, "key, shard")),
-            };
-            if selected.replace(one).is_some() {
-                return Err(ApiError::invalid("give only one `key` or one `shard`"));
-            }
-        }
-        self.show_shards(selected.unwrap_or(ShardQuery::Table(group)))
-            .await
+        let query = match (parameters.key.as_slice(), parameters.shard.as_slice()) {
+            ([], []) => ShardQuery::Table(group),
+            ([key], []) => key_query(group, key),
+            ([], [shard]) => ShardQuery::Shard(group, shard_number(shard)?),
+            _ => return Err(ApiError::invalid("give only one `key` or one `shard`")),
+        };
+        self.show_shards(query).await
     }
 
     async fn show_shards(&self, query: ShardQuery) -> Result<Response<ResponseBody>> {
@@ -173,35 +207,14 @@ impl Handler {
     }
 }
 
-fn worker_parameters<'a>(
-    group: &str,
-    query: &'a [(String, String)],
-) -> Result<(NewWorker, ResumeParameters<'a>)> {
-    let mut new = NewWorker::new(group_name(group)?, 0);
-    let mut resume = ResumeParameters::new(LeaseKind::Worker, "`acquired` or `renewed`");
-    let mut count = None;
-    for (key, value) in query {
-        match key.as_str() {
-            "count" => count = Some(number("`count`", value)?),
-            "worker" => new.name = Some(name("worker name", value)?),
-            "grace" => new.grace = duration(key, value)?,
-            "release_timeout" => new.release_timeout = duration(key, value)?,
-            "resume" => resume.secret = Some(value),
-            "until" => resume.until = Some(value),
-            _ => {
-                let known = "count, worker, grace, release_timeout, resume, until";
-                return Err(unknown_parameter(key, known));
-            }
-        }
-    }
-    let Some(count) = count else {
-        return Err(ApiError::invalid(format!(
-            "`count` is required: the number of shards in the group, from 1 to {}",
-            limits::GROUP_SHARDS
-        )));
-    };
-    new.count = u32::try_from(count).map_err(|_| ShardError::InvalidCount(count))?;
-    Ok((new, resume))
+fn new_worker(group: &str, parameters: &JoinParameters) -> Result<NewWorker> {
+    let count = parameters.count;
+    let count = u32::try_from(count).map_err(|_| ShardError::InvalidCount(count))?;
+    let mut new = NewWorker::new(group_name(group)?, count);
+    new.name.clone_from(&parameters.worker);
+    new.grace = parameters.grace.unwrap_or(new.grace);
+    new.release_timeout = parameters.release_timeout.unwrap_or(new.release_timeout);
+    Ok(new)
 }
 
 pub(super) fn group_name(text: &str) -> Result<Name> {
@@ -217,40 +230,25 @@ pub(super) fn key_query(group: Name, key: &str) -> ShardQuery {
 }
 
 pub(super) fn shard_number(text: &str) -> Result<u32> {
-    let shard = text.parse().ok();
-    let shard = shard.filter(|shard| *shard < limits::GROUP_SHARDS);
-    shard.ok_or_else(|| {
-        let last = limits::GROUP_SHARDS - 1;
-        ApiError::invalid(format!(
-            "a shard must be a number from 0 to {last}, not {text:?}"
-        ))
-    })
+    parse_shard(text).map_err(|complaint| ApiError::invalid(format!("a shard {complaint}")))
+}
+
+pub(super) fn shard<'de, D: Deserializer<'de>>(given: D) -> Result<Option<u32>, D::Error> {
+    values::last(given, parse_shard)
+}
+
+fn parse_shard(text: &str) -> values::Parsed<u32> {
+    let last = limits::GROUP_SHARDS - 1;
+    let shard = text.parse().ok().filter(|shard| *shard <= last);
+    shard.ok_or_else(|| format!("must be a number from 0 to {last}, not {text:?}"))
 }
 
 /// The error does not quote the text, which may be most of a valid session.
-pub(super) fn session(text: &str) -> Result<WorkerId> {
-    shapes::parse_session(text).ok_or_else(|| {
-        ApiError::invalid("`session` must be the 16 hexadecimal digits from the `joined` line")
-    })
-}
-
-pub(super) fn required_session(query: &[(String, String)]) -> Result<WorkerId> {
-    let mut worker = None;
-    for (key, value) in query {
-        match key.as_str() {
-            "session" => worker = Some(session(value)?),
-            _ => return Err(unknown_parameter(key, "session")),
-        }
-    }
-    worker.ok_or_else(|| {
-        ApiError::invalid("`session` is required; use the one from the worker's `joined` line")
-    })
-}
-
-fn duration(parameter: &str, text: &str) -> Result<Duration> {
-    humantime::parse_duration(text).map_err(|_| {
-        ApiError::invalid(format!(
-            "`{parameter}` must be a duration such as 500ms or 30s, not {text:?}"
-        ))
+pub(super) fn session<'de, D: Deserializer<'de>, T: From<WorkerId>>(
+    given: D,
+) -> Result<T, D::Error> {
+    let complaint = "must be the 16 hexadecimal digits from the `joined` line";
+    values::last(given, |text| {
+        shapes::parse_session(text).ok_or_else(|| complaint.to_owned())
     })
 }

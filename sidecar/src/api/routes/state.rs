@@ -6,9 +6,10 @@ use std::time::{Duration, Instant};
 use hyper::header::{CACHE_CONTROL, HeaderMap, HeaderValue};
 use hyper::{Response, StatusCode};
 use muster_swim::{Lifecycle, MemberInfo, Node, Quorum, Time, Verdict};
+use serde::{Deserialize, Deserializer};
 
-use super::filter::Filter;
-use super::handler::{Handler, Result, json, unknown_parameter, whole, with_type};
+use super::filter::MembersParameters;
+use super::handler::{Handler, Result, json, whole, with_type};
 use super::version::Version;
 use super::waiting::{self, Freshness};
 use crate::access::Class;
@@ -16,6 +17,7 @@ use crate::agent::events::Types;
 use crate::api::body::member_list::MemberList;
 use crate::api::body::{Chunked, EventStream, ResponseBody};
 use crate::api::error::{ApiError, Kind};
+use crate::api::request::query::values::{self, Parsed};
 use crate::api::state::Shared;
 use crate::problems::{SLOW_DISK_ADVICE, describe_slow_disk};
 use crate::shapes::{self, Cursor, STATES};
@@ -26,6 +28,39 @@ const RECORDS: Duration = Duration::from_secs(3);
 
 /// How long an event stream waits for the coordinator's list of locks or shards.
 const WATCH_START: std::time::Duration = std::time::Duration::from_millis(800);
+
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct RingParameters {
+    #[serde(deserialize_with = "values::text")]
+    member: Option<String>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct MemberParameters {
+    #[serde(deserialize_with = "Version::parameter")]
+    pub(super) at_least_incarnation: Option<Version>,
+    #[serde(deserialize_with = "values::timeout")]
+    timeout: Option<Duration>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct EventsParameters {
+    #[serde(deserialize_with = "since")]
+    since: Option<Since>,
+    #[serde(deserialize_with = "types")]
+    types: Option<Types>,
+    #[serde(deserialize_with = "services")]
+    service: Vec<String>,
+}
+
+/// Where a stream of events starts.
+enum Since {
+    Oldest,
+    After(Cursor),
+}
 
 impl Handler {
     pub(super) fn status(&self, code: StatusCode) -> Result<Response<ResponseBody>> {
@@ -54,14 +89,11 @@ impl Handler {
         )
     }
 
-    pub(super) fn ring(&self, query: &[(String, String)]) -> Result<Response<ResponseBody>> {
+    pub(super) fn ring(&self, parameters: RingParameters) -> Result<Response<ResponseBody>> {
         let mut other = None;
-        for (key, value) in query {
-            if key != "member" {
-                return Err(unknown_parameter(key, "member"));
-            }
-            let member = self.handle.read(|node| node.member(value));
-            other = Some(member.ok_or_else(|| no_such_member(value))?.name);
+        if let Some(name) = &parameters.member {
+            let member = self.handle.read(|node| node.member(name));
+            other = Some(member.ok_or_else(|| no_such_member(name))?.name);
         }
         let clock = self.handle.clock();
         let rings = self
@@ -75,19 +107,16 @@ impl Handler {
 
     pub(super) async fn members(
         &self,
-        query: &[(String, String)],
+        parameters: MembersParameters,
     ) -> Result<Response<ResponseBody>> {
-        let mut filter = Filter::default();
-        let mut freshness = Freshness::default();
-        for (key, value) in query {
-            if !filter.take(key, value)? && !freshness.take(key, value)? {
-                let known = "state, name, tag.KEY, app, at_least, consistent and timeout";
-                return Err(unknown_parameter(key, known));
-            }
-        }
+        let freshness = Freshness {
+            at_least: parameters.at_least.unwrap_or(0),
+            consistent: parameters.consistent,
+            timeout: parameters.timeout.unwrap_or(waiting::VIEW),
+        };
         self.wait_until_fresh(&freshness).await?;
         self.wait_for_records().await;
-        let mut listing = MemberList::members(&self.features, |info| filter.passes(info));
+        let mut listing = MemberList::members(&self.features, |info| parameters.selects(info));
         let first = listing.next_chunk().unwrap_or_default();
         if listing.is_done() {
             return Ok(whole(StatusCode::OK, "application/json", first.into()));
@@ -115,17 +144,10 @@ impl Handler {
     pub(super) async fn member(
         &self,
         name: &str,
-        query: &[(String, String)],
+        parameters: MemberParameters,
     ) -> Result<Response<ResponseBody>> {
-        let (mut wanted, mut timeout) = (None, waiting::VIEW);
-        for (key, value) in query {
-            match key.as_str() {
-                "at_least_incarnation" => wanted = Some(Version::parse(value)?),
-                "timeout" => timeout = waiting::timeout(value)?,
-                _ => return Err(unknown_parameter(key, "at_least_incarnation and timeout")),
-            }
-        }
-        if let Some(wanted) = wanted {
+        if let Some(wanted) = parameters.at_least_incarnation {
+            let timeout = parameters.timeout.unwrap_or(waiting::VIEW);
             self.wait_for_version(name, wanted, timeout).await?;
         }
         let Some(info) = self.handle.read(|node| node.member(name)) else {
@@ -139,32 +161,22 @@ impl Handler {
 
     pub(super) async fn events(
         &self,
-        query: &[(String, String)],
+        parameters: EventsParameters,
         headers: &HeaderMap,
     ) -> Result<Response<ResponseBody>> {
-        let mut since = None;
-        let mut types = Types::all();
-        for (key, value) in query {
-            match key.as_str() {
-                "since" if value == "oldest" => since = Some(self.handle.log().borrow().oldest()),
-                "since" => since = Some(cursor("since", value)?),
-                "types" => types = Types::parse(value).map_err(|word| unknown_type(&word))?,
-                "service" if value.is_empty() => {
-                    return Err(ApiError::invalid(
-                        "service is empty; name a service, or omit it",
-                    ));
-                }
-                "service" => {}
-                _ => return Err(unknown_parameter(key, "since, types and service")),
-            }
-        }
-        for (_, service) in query.iter().filter(|(key, _)| key == "service") {
+        let mut since = parameters.since.map(|since| match since {
+            Since::Oldest => self.handle.log().borrow().oldest(),
+            Since::After(cursor) => cursor,
+        });
+        let mut types = parameters.types.unwrap_or_else(Types::all);
+        for service in &parameters.service {
             types.add_service(service);
         }
         // A browser that reconnects repeats its original URL, and sends its position in this
         // header.
         if let Some(id) = headers.get("last-event-id").filter(|id| !id.is_empty()) {
-            since = Some(cursor("Last-Event-ID", id.to_str().unwrap_or_default())?);
+            let invalid = |complaint| ApiError::invalid(format!("Last-Event-ID {complaint}"));
+            since = Some(cursor(id.to_str().unwrap_or_default()).map_err(invalid)?);
         }
         // The coordinator is polled for these changes only while a client requests their events.
         let mut watching = Vec::new();
@@ -350,17 +362,33 @@ fn awaits(node: &Node, now: Time) -> Option<String> {
     })
 }
 
-fn cursor(source: &str, text: &str) -> Result<Cursor> {
+fn cursor(text: &str) -> Parsed<Cursor> {
     text.parse().map_err(|error| {
         let advice = "use the id of an event or the `cursor` from GET /v1/members, or omit it to \
             start with the next event";
-        ApiError::invalid(format!(
-            "{source} {text:?} is not a cursor: {error}; {advice}"
-        ))
+        format!("{text:?} is not a cursor: {error}; {advice}")
     })
 }
 
-fn unknown_type(word: &str) -> ApiError {
-    let known = Types::known().collect::<Vec<_>>().join(", ");
-    ApiError::invalid(format!("unknown event type {word:?}; use one of {known}"))
+fn since<'de, D: Deserializer<'de>>(given: D) -> Result<Option<Since>, D::Error> {
+    values::last(given, |text| match text {
+        "oldest" => Ok(Since::Oldest),
+        _ => cursor(text).map(Since::After),
+    })
+}
+
+fn types<'de, D: Deserializer<'de>>(given: D) -> Result<Option<Types>, D::Error> {
+    values::last(given, |list| {
+        Types::parse(list).map_err(|word| {
+            let known = Types::known().collect::<Vec<_>>().join(", ");
+            format!("has the unknown event type {word:?}; use one of {known}")
+        })
+    })
+}
+
+fn services<'de, D: Deserializer<'de>>(given: D) -> Result<Vec<String>, D::Error> {
+    values::each(given, |name| match name {
+        "" => Err("is empty; name a service, or omit it".to_owned()),
+        _ => Ok(name.to_owned()),
+    })
 }

@@ -7,21 +7,22 @@ use muster_client::shapes::Failover;
 use muster_swim::{
     Deferral, LockError, LockInfo, LockOperation, LockSteering, Name, Token, limits,
 };
+use serde::{Deserialize, Deserializer};
 
-use super::handler::{Handler, RequestBody, Result, empty, json, unknown_parameter};
-use super::leases::{failure, required_token};
+use super::handler::{Handler, RequestBody, Result, empty, json};
+use super::leases::failure;
 use crate::agent::CommandError;
 use crate::api::body::ResponseBody;
 use crate::api::error::{ApiError, Kind};
 use crate::api::listener::Caller;
-use crate::api::request::query::name;
+use crate::api::request::query::{name, values};
 use crate::shapes;
 
 /// The time that a holder gets to release a lock that is moved, unless it needs longer.
 const MOVE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The longest such time.
-pub(super) const LONGEST_STOP: Duration = Duration::from_secs(3600);
+const LONGEST_STOP: Duration = Duration::from_secs(3600);
 
 /// The default length of a pause.
 const PAUSE: Duration = Duration::from_secs(3600);
@@ -31,16 +32,48 @@ const FAILURE_BYTES: usize = 256 * 1024;
 
 const FAILURE_EXAMPLE: &str = r#"{"reason":"error","detail":"no database"}"#;
 
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct MoveParameters {
+    #[serde(deserialize_with = "values::name")]
+    to: Option<Name>,
+    #[serde(deserialize_with = "stop_timeout")]
+    timeout: Option<Duration>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct FailoverParameters {
+    #[serde(deserialize_with = "values::token")]
+    pub(super) token: Token,
+    /// How long the failure has lasted.
+    #[serde(default, deserialize_with = "lasted")]
+    lasted: Option<Duration>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct PauseParameters {
+    #[serde(rename = "for", deserialize_with = "pause")]
+    length: Option<Duration>,
+}
+
+impl PauseParameters {
+    pub(super) fn length(&self) -> Duration {
+        self.length.unwrap_or(PAUSE)
+    }
+}
+
 impl Handler {
     /// Records why the holder is about to release its lock.
     pub(super) async fn fail_lock<B: RequestBody>(
         &self,
         of: &str,
-        query: &[(String, String)],
+        token: Token,
         headers: &HeaderMap,
         body: B,
     ) -> Result<Response<ResponseBody>> {
-        let (name, token) = (name("lock name", of)?, required_token(query)?);
+        let name = name("lock name", of)?;
         let failure = failure(
             &self
                 .document(headers, body, FAILURE_BYTES, FAILURE_EXAMPLE)
@@ -61,16 +94,10 @@ impl Handler {
         &self,
         caller: &Caller,
         of: &str,
-        query: &[(String, String)],
+        parameters: MoveParameters,
     ) -> Result<Response<ResponseBody>> {
-        let (of, mut to, mut timeout) = (name("lock name", of)?, None, None);
-        for (key, value) in query {
-            match key.as_str() {
-                "to" => to = Some(name("member name", value)?),
-                "timeout" => timeout = Some(duration(key, value, (Duration::ZERO, LONGEST_STOP))?),
-                _ => return Err(unknown_parameter(key, "to, timeout")),
-            }
-        }
+        let of = name("lock name", of)?;
+        let MoveParameters { to, timeout } = parameters;
         let list = async || self.list_locks(Some(of.clone())).await;
         let token_of = |locks: &[LockInfo]| Some(locks.first()?.holder.as_ref()?.token);
         let before = list().await?;
@@ -116,11 +143,12 @@ impl Handler {
     pub(super) async fn propose_failover<B: RequestBody>(
         &self,
         of: &str,
-        query: &[(String, String)],
+        parameters: FailoverParameters,
         headers: &HeaderMap,
         body: B,
     ) -> Result<Response<ResponseBody>> {
-        let (name, (token, lasted)) = (name("lock name", of)?, failover_parameters(query)?);
+        let name = name("lock name", of)?;
+        let (token, lasted) = (parameters.token, parameters.lasted.unwrap_or_default());
         let failure = failure(
             &self
                 .document(headers, body, FAILURE_BYTES, FAILURE_EXAMPLE)
@@ -143,24 +171,14 @@ impl Handler {
         json(StatusCode::OK, &failover)
     }
 
-    /// Pauses a lock's failover, or `resumes` it.
+    /// Pauses a lock's failover for `time`. Zero resumes it.
     pub(super) async fn pause_lock(
         &self,
         caller: &Caller,
         of: &str,
-        query: &[(String, String)],
-        resumes: bool,
+        time: Duration,
     ) -> Result<Response<ResponseBody>> {
-        let (lock, mut time) = (
-            name("lock name", of)?,
-            if resumes { Duration::ZERO } else { PAUSE },
-        );
-        for (key, value) in query {
-            match key.as_str() {
-                "for" => time = duration(key, value, (Duration::from_secs(1), limits::LOCK_PAUSE))?,
-                _ => return Err(unknown_parameter(key, "for")),
-            }
-        }
+        let lock = name("lock name", of)?;
         match self
             .steer_lock(caller, lock, LockSteering::Pause(time))
             .await
@@ -209,31 +227,17 @@ impl Handler {
     }
 }
 
-/// The token, and how long the failure has lasted.
-pub(super) fn failover_parameters(query: &[(String, String)]) -> Result<(Token, Duration)> {
-    let (mut others, mut lasted) = (Vec::new(), Duration::ZERO);
-    for (key, value) in query {
-        match key.as_str() {
-            "lasted" => lasted = duration(key, value, (Duration::ZERO, limits::LOCK_PAUSE))?,
-            "token" => others.push((key.clone(), value.clone())),
-            _ => return Err(unknown_parameter(key, "token, lasted")),
-        }
-    }
-    Ok((required_token(&others)?, lasted))
+/// The time that a holder gets to release its lock.
+pub(super) fn stop_timeout<'de, D: Deserializer<'de>>(
+    given: D,
+) -> Result<Option<Duration>, D::Error> {
+    values::duration_in(given, Duration::ZERO..=LONGEST_STOP)
 }
 
-pub(super) fn duration(
-    key: &str,
-    text: &str,
-    (least, most): (Duration, Duration),
-) -> Result<Duration> {
-    let given = humantime::parse_duration(text).ok();
-    given
-        .filter(|given| (least..=most).contains(given))
-        .ok_or_else(|| {
-            let [least, most] = [least, most].map(humantime::format_duration);
-            ApiError::invalid(format!(
-                "`{key}` must be a duration from {least} to {most}, such as 30s, not {text:?}"
-            ))
-        })
+fn lasted<'de, D: Deserializer<'de>>(given: D) -> Result<Option<Duration>, D::Error> {
+    values::duration_in(given, Duration::ZERO..=limits::LOCK_PAUSE)
+}
+
+fn pause<'de, D: Deserializer<'de>>(given: D) -> Result<Option<Duration>, D::Error> {
+    values::duration_in(given, Duration::from_secs(1)..=limits::LOCK_PAUSE)
 }

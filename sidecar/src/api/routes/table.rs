@@ -1,270 +1,248 @@
-//! The table of routes, with the class of access and the right that each requires.
+//! The table of routes, with the access that each requires and the parser of its query.
 
 use hyper::Method;
 
+use super::endpoint::Endpoint::{self, *};
+use super::filter::MembersParameters;
 use super::handler::Result;
 use crate::access::Class::{self, Admin, App, Read};
 use crate::access::RightKind;
 use crate::api::error::{ApiError, Kind};
-use crate::api::request::query::decode;
+use crate::api::request::query::{Query, decode};
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Endpoint {
-    Status,
-    Members,
-    Member,
-    Evidence,
-    Ring,
-    Rtt,
-    History,
-    Problems,
-    Dismiss,
-    Coordinator,
-    Events,
-    Tags,
-    Tag,
-    Apps,
-    App,
-    AppHealth,
-    AppCheck,
-    AppQuorum,
-    DrainApp,
-    Drain,
-    Services,
-    Service,
-    PrometheusTargets,
-    Call,
-    Inbox,
-    Begin,
-    Answered,
-    Ledgers,
-    WriteLedger,
-    Ledger,
-    Locks,
-    Lock,
-    LockValue,
-    LockLedger,
-    LockWaiters,
-    LockFailure,
-    Failover,
-    MoveLock,
-    PauseLock,
-    Run,
-    MissedRun,
-    MissedWorker,
-    LostLock,
-    LostShards,
-    ShardGroups,
-    ShardGroup,
-    ReleaseShards,
-    FailShards,
-    LeaveGroup,
-    Join,
-    Leave,
-    Recover,
-    Downgrade,
-    Reload,
-    Keys,
-    Key,
-    PrimaryKey,
-    Description,
-    Metrics,
-    Healthz,
-    Readyz,
-}
-
-impl Endpoint {
+/// One method of one path.
+pub(crate) struct Route {
+    /// `GET` includes `HEAD`.
+    pub(crate) method: &'static str,
+    /// `{name}` matches one segment.
+    pub(crate) path: &'static str,
+    class: Class,
+    pub(super) parse: fn(Query) -> Result<Endpoint>,
+    pub(super) right: Option<Right>,
+    /// Whether the request stays open, and so counts as a session.
+    pub(super) is_session: bool,
     /// Whether the listener `monitoring_http` serves it.
-    pub(crate) fn is_for_monitoring(self) -> bool {
-        [Endpoint::Healthz, Endpoint::Readyz, Endpoint::Metrics].contains(&self)
-    }
-
-    /// The kind of right that a client of the class `App` needs for a request of that class, and
-    /// the position of the name among the path parameters.
-    pub(crate) fn right(self) -> Option<(RightKind, usize)> {
-        match self {
-            Endpoint::Lock
-            | Endpoint::LockValue
-            | Endpoint::LockLedger
-            | Endpoint::LockFailure
-            | Endpoint::LostLock
-            | Endpoint::Failover
-            | Endpoint::Run
-            | Endpoint::MissedRun => Some((RightKind::Lock, 0)),
-            Endpoint::ShardGroup
-            | Endpoint::ReleaseShards
-            | Endpoint::FailShards
-            | Endpoint::LeaveGroup
-            | Endpoint::LostShards
-            | Endpoint::MissedWorker => Some((RightKind::Shard, 0)),
-            // An attachment also needs the right to the service in its body.
-            Endpoint::App | Endpoint::AppHealth | Endpoint::AppCheck | Endpoint::DrainApp => {
-                Some((RightKind::Service, 0))
-            }
-            Endpoint::WriteLedger => Some((RightKind::Ledger, 0)),
-            Endpoint::Ledger => Some((RightKind::Ledger, 1)),
-            Endpoint::Call => Some((RightKind::Call, 1)),
-            Endpoint::Inbox => Some((RightKind::Answer, 0)),
-            Endpoint::Tag => Some((RightKind::Tag, 0)),
-            // The keys are in the body.
-            Endpoint::Tags => None,
-            // The list leaves out the ledgers without a right.
-            Endpoint::Ledgers => None,
-            // These are open only to the user whose inbox has received the call.
-            Endpoint::Begin | Endpoint::Answered => None,
-            // These have no request of the class `App`.
-            Endpoint::Status
-            | Endpoint::Members
-            | Endpoint::Member
-            | Endpoint::Evidence
-            | Endpoint::Ring
-            | Endpoint::Rtt
-            | Endpoint::History
-            | Endpoint::Problems
-            | Endpoint::Dismiss
-            | Endpoint::Coordinator
-            | Endpoint::Events
-            | Endpoint::Apps
-            | Endpoint::AppQuorum
-            | Endpoint::Drain
-            | Endpoint::Services
-            | Endpoint::Service
-            | Endpoint::PrometheusTargets
-            | Endpoint::Locks
-            | Endpoint::LockWaiters
-            | Endpoint::MoveLock
-            | Endpoint::PauseLock
-            | Endpoint::ShardGroups
-            | Endpoint::Join
-            | Endpoint::Leave
-            | Endpoint::Recover
-            | Endpoint::Downgrade
-            | Endpoint::Reload
-            | Endpoint::Keys
-            | Endpoint::Key
-            | Endpoint::PrimaryKey
-            | Endpoint::Description
-            | Endpoint::Metrics
-            | Endpoint::Healthz
-            | Endpoint::Readyz => None,
-        }
-    }
+    pub(super) is_for_monitoring: bool,
 }
 
-/// The methods of a path, with the class that each requires. `GET` includes `HEAD`.
-type Methods = &'static [(&'static str, Class)];
+/// The right that a client of the class `App` needs for a route.
+#[derive(Clone, Copy)]
+pub(super) struct Right {
+    pub(super) kind: RightKind,
+    /// The position of the name among the arguments in the path.
+    pub(super) argument: usize,
+}
 
-/// The path, endpoint and methods of every route. `{name}` matches one path segment.
-///
 /// A route of the class `App` that names an app, a lock or a ledger also checks who holds it; see
 /// [`super::ownership`].
 #[rustfmt::skip]
-pub(crate) const ROUTES: [(&str, Endpoint, Methods); 61] = [
-    ("/v1/status", Endpoint::Status, &[("GET", Read)]),
-    ("/v1/members", Endpoint::Members, &[("GET", Read)]),
-    ("/v1/members/{name}", Endpoint::Member, &[("GET", Read), ("DELETE", Admin)]),
-    ("/v1/members/{name}/evidence", Endpoint::Evidence, &[("GET", Read)]),
-    ("/v1/ring", Endpoint::Ring, &[("GET", Read)]),
-    ("/v1/rtt", Endpoint::Rtt, &[("GET", Read)]),
-    ("/v1/history", Endpoint::History, &[("GET", Read)]),
-    ("/v1/problems", Endpoint::Problems, &[("GET", Read)]),
-    ("/v1/problems/{id}", Endpoint::Dismiss, &[("DELETE", Admin)]),
-    ("/v1/coordinator", Endpoint::Coordinator, &[("GET", Read)]),
-    ("/v1/events", Endpoint::Events, &[("GET", Read)]),
-    ("/v1/tags", Endpoint::Tags, &[("GET", Read), ("POST", Admin)]),
-    ("/v1/tags/{key}", Endpoint::Tag, &[("PUT", Admin), ("DELETE", Admin)]),
-    ("/v1/apps", Endpoint::Apps, &[("GET", Read)]),
-    ("/v1/apps/{app}", Endpoint::App, &[("POST", App), ("DELETE", App)]),
-    ("/v1/apps/{app}/health", Endpoint::AppHealth, &[("PUT", App)]),
-    ("/v1/apps/{app}/check", Endpoint::AppCheck, &[("PUT", App)]),
-    ("/v1/apps/{app}/quorum", Endpoint::AppQuorum, &[("GET", Read)]),
-    ("/v1/apps/{app}/drain", Endpoint::DrainApp, &[("PUT", App), ("DELETE", App)]),
-    ("/v1/drain", Endpoint::Drain, &[("PUT", Admin), ("DELETE", Admin)]),
-    ("/v1/services", Endpoint::Services, &[("GET", Read)]),
-    ("/v1/services/{name}", Endpoint::Service, &[("GET", Read)]),
-    ("/v1/sd/prometheus", Endpoint::PrometheusTargets, &[("GET", Read)]),
-    ("/v1/calls/{target}/{topic}", Endpoint::Call, &[("POST", App)]),
-    ("/v1/inbox/{topic}", Endpoint::Inbox, &[("POST", App)]),
-    ("/v1/inbox/{id}/begin", Endpoint::Begin, &[("POST", App)]),
-    ("/v1/inbox/{id}/answer", Endpoint::Answered, &[("POST", App)]),
-    ("/v1/ledgers", Endpoint::Ledgers, &[("GET", App)]),
-    ("/v1/ledgers/{name}", Endpoint::WriteLedger, &[("PUT", App)]),
-    ("/v1/members/{member}/ledgers/{name}", Endpoint::Ledger,
-        &[("GET", App), ("DELETE", App)]),
-    ("/v1/locks", Endpoint::Locks, &[("GET", Read)]),
-    ("/v1/locks/{name}", Endpoint::Lock,
-        &[("GET", Read), ("POST", App), ("DELETE", Admin)]),
-    ("/v1/locks/{name}/value", Endpoint::LockValue, &[("PUT", App)]),
-    ("/v1/locks/{name}/ledger", Endpoint::LockLedger,
-        &[("GET", App), ("PUT", App), ("DELETE", App)]),
-    ("/v1/locks/{name}/waiters", Endpoint::LockWaiters, &[("GET", Read)]),
-    ("/v1/locks/{name}/failure", Endpoint::LockFailure, &[("PUT", App)]),
-    ("/v1/locks/{name}/lost", Endpoint::LostLock, &[("POST", App)]),
-    ("/v1/locks/{name}/failover", Endpoint::Failover, &[("POST", App)]),
-    ("/v1/locks/{name}/run", Endpoint::Run, &[("POST", App), ("PUT", App)]),
-    ("/v1/locks/{name}/run/missed", Endpoint::MissedRun, &[("POST", App)]),
-    ("/v1/locks/{name}/pause", Endpoint::PauseLock, &[("PUT", Admin), ("DELETE", Admin)]),
-    ("/v1/locks/{name}/move", Endpoint::MoveLock, &[("POST", Admin)]),
-    ("/v1/shards", Endpoint::ShardGroups, &[("GET", Read)]),
-    ("/v1/shards/{group}", Endpoint::ShardGroup, &[("GET", Read), ("POST", App)]),
-    ("/v1/shards/{group}/release", Endpoint::ReleaseShards, &[("POST", App)]),
-    ("/v1/shards/{group}/fail", Endpoint::FailShards, &[("POST", App)]),
-    ("/v1/shards/{group}/leave", Endpoint::LeaveGroup, &[("POST", App)]),
-    ("/v1/shards/{group}/lost", Endpoint::LostShards, &[("POST", App)]),
-    ("/v1/shards/{group}/run/missed", Endpoint::MissedWorker, &[("POST", App)]),
-    ("/v1/join", Endpoint::Join, &[("POST", Admin)]),
-    ("/v1/leave", Endpoint::Leave, &[("POST", Admin)]),
-    ("/v1/recover", Endpoint::Recover, &[("POST", Admin)]),
-    ("/v1/downgrade", Endpoint::Downgrade, &[("PUT", Admin), ("DELETE", Admin)]),
-    ("/v1/reload", Endpoint::Reload, &[("POST", Admin)]),
-    ("/v1/keys", Endpoint::Keys, &[("GET", Admin), ("POST", Admin)]),
-    ("/v1/keys/{id}", Endpoint::Key, &[("PUT", Admin), ("DELETE", Admin)]),
-    ("/v1/keys/{id}/primary", Endpoint::PrimaryKey, &[("PUT", Admin)]),
-    ("/v1/openapi.json", Endpoint::Description, &[("GET", Read)]),
-    ("/metrics", Endpoint::Metrics, &[("GET", Read)]),
-    ("/healthz", Endpoint::Healthz, &[("GET", Read)]),
-    ("/readyz", Endpoint::Readyz, &[("GET", Read)]),
+pub(crate) static ROUTES: &[Route] = &[
+    route("GET", "/v1/status", Read, |query| query.none(Status)),
+    route("GET", "/v1/members", Read, |query| MembersParameters::parse(query).map(Members)),
+    route("GET", "/v1/members/{name}", Read, |query| query.parse().map(Member)),
+    route("DELETE", "/v1/members/{name}", Admin, |query| query.parse().map(RemoveMember)),
+    route("GET", "/v1/members/{name}/evidence", Read, |query| query.none(Evidence)),
+    route("GET", "/v1/ring", Read, |query| query.parse().map(Ring)),
+    route("GET", "/v1/rtt", Read, |query| query.parse().map(Rtt)),
+    route("GET", "/v1/history", Read, |query| query.parse().map(History)),
+    route("GET", "/v1/problems", Read, |query| query.none(Problems)),
+    route("DELETE", "/v1/problems/{id}", Admin, |query| query.none(Dismiss)),
+    route("GET", "/v1/coordinator", Read, |query| query.parse().map(Coordinator)),
+    route("GET", "/v1/events", Read, |query| query.parse().map(Events)),
+
+    route("GET", "/v1/tags", Read, |query| query.none(Tags)),
+    // The handler checks the rights, because the keys are in the body.
+    route("POST", "/v1/tags", Admin, |query| query.none(ChangeTags)),
+    route("PUT", "/v1/tags/{key}", Admin, |query| query.none(SetTag))
+        .right(RightKind::Tag, 0),
+    route("DELETE", "/v1/tags/{key}", Admin, |query| query.none(RemoveTag))
+        .right(RightKind::Tag, 0),
+
+    route("GET", "/v1/apps", Read, |query| query.parse().map(Apps)),
+    // An attachment also needs the right to the service in its body.
+    route("POST", "/v1/apps/{app}", App, |query| query.none(AttachApp))
+        .right(RightKind::Service, 0).session(),
+    route("DELETE", "/v1/apps/{app}", App, |query| query.none(EndApp))
+        .right(RightKind::Service, 0),
+    route("PUT", "/v1/apps/{app}/health", App, |query| query.none(AppHealth))
+        .right(RightKind::Service, 0),
+    route("PUT", "/v1/apps/{app}/check", App, |query| query.parse().map(AppCheck))
+        .right(RightKind::Service, 0),
+    route("GET", "/v1/apps/{app}/quorum", Read, |query| query.none(AppQuorum)),
+    route("PUT", "/v1/apps/{app}/drain", App, |query| query.none(DrainApp))
+        .right(RightKind::Service, 0),
+    route("DELETE", "/v1/apps/{app}/drain", App, |query| query.none(UndrainApp))
+        .right(RightKind::Service, 0),
+    route("PUT", "/v1/drain", Admin, |query| query.parse().map(Drain)),
+    route("DELETE", "/v1/drain", Admin, |query| query.none(Undrain)),
+    route("GET", "/v1/services", Read, |query| query.parse().map(Services)),
+    route("GET", "/v1/services/{name}", Read, |query| query.parse().map(Service)),
+    route("GET", "/v1/sd/prometheus", Read, |query| query.parse().map(PrometheusTargets)),
+
+    route("POST", "/v1/calls/{target}/{topic}", App, |query| query.parse().map(Call))
+        .right(RightKind::Call, 1).session(),
+    route("POST", "/v1/inbox/{topic}", App, |query| query.parse().map(Inbox))
+        .right(RightKind::Answer, 0).session(),
+    // These two are open only to the user whose inbox has received the call.
+    route("POST", "/v1/inbox/{id}/begin", App, |query| query.none(BeginCall)),
+    route("POST", "/v1/inbox/{id}/answer", App, |query| query.parse().map(AnswerCall)),
+
+    // The list leaves out the ledgers without a right.
+    route("GET", "/v1/ledgers", App, |query| query.parse().map(Ledgers)),
+    route("PUT", "/v1/ledgers/{name}", App, |query| query.parse().map(WriteLedger))
+        .right(RightKind::Ledger, 0),
+    route("GET", "/v1/members/{member}/ledgers/{name}", App, |query| query.parse().map(Ledger))
+        .right(RightKind::Ledger, 1),
+    route("DELETE", "/v1/members/{member}/ledgers/{name}", App,
+        |query| query.parse().map(DropLedger))
+        .right(RightKind::Ledger, 1),
+
+    route("GET", "/v1/locks", Read, |query| query.none(Locks)),
+    route("GET", "/v1/locks/{name}", Read, |query| query.none(Lock)),
+    route("POST", "/v1/locks/{name}", App, |query| query.parse().map(AcquireLock))
+        .right(RightKind::Lock, 0).session(),
+    route("DELETE", "/v1/locks/{name}", Admin, |query| query.parse().map(RevokeLock)),
+    route("PUT", "/v1/locks/{name}/value", App, |query| query.parse().map(LockValue))
+        .right(RightKind::Lock, 0),
+    route("GET", "/v1/locks/{name}/ledger", App, |query| query.parse().map(LockLedger))
+        .right(RightKind::Lock, 0),
+    route("PUT", "/v1/locks/{name}/ledger", App, |query| query.parse().map(WriteLockLedger))
+        .right(RightKind::Lock, 0),
+    route("DELETE", "/v1/locks/{name}/ledger", App, |query| query.parse().map(DropLockLedger))
+        .right(RightKind::Lock, 0),
+    route("GET", "/v1/locks/{name}/waiters", Read, |query| query.none(LockWaiters)),
+    route("PUT", "/v1/locks/{name}/failure", App, |query| query.parse().map(LockFailure))
+        .right(RightKind::Lock, 0),
+    route("POST", "/v1/locks/{name}/lost", App, |query| query.parse().map(LostLock))
+        .right(RightKind::Lock, 0),
+    route("POST", "/v1/locks/{name}/failover", App, |query| query.parse().map(Failover))
+        .right(RightKind::Lock, 0),
+    route("POST", "/v1/locks/{name}/run", App, |query| query.parse().map(BeginRun))
+        .right(RightKind::Lock, 0).session(),
+    route("PUT", "/v1/locks/{name}/run", App, |query| query.parse().map(EndRun))
+        .right(RightKind::Lock, 0),
+    route("POST", "/v1/locks/{name}/run/missed", App, |query| query.none(MissedRun))
+        .right(RightKind::Lock, 0),
+    route("PUT", "/v1/locks/{name}/pause", Admin, |query| query.parse().map(PauseLock)),
+    route("DELETE", "/v1/locks/{name}/pause", Admin, |query| query.none(ResumeLock)),
+    route("POST", "/v1/locks/{name}/move", Admin, |query| query.parse().map(MoveLock)),
+
+    route("GET", "/v1/shards", Read, |query| query.none(ShardGroups)),
+    route("GET", "/v1/shards/{group}", Read, |query| query.parse().map(ShardTable)),
+    route("POST", "/v1/shards/{group}", App, |query| query.parse().map(JoinGroup))
+        .right(RightKind::Shard, 0).session(),
+    route("POST", "/v1/shards/{group}/release", App, |query| query.parse().map(ReleaseShards))
+        .right(RightKind::Shard, 0),
+    route("POST", "/v1/shards/{group}/fail", App, |query| query.parse().map(FailShards))
+        .right(RightKind::Shard, 0),
+    route("POST", "/v1/shards/{group}/leave", App, |query| query.parse().map(LeaveGroup))
+        .right(RightKind::Shard, 0),
+    route("POST", "/v1/shards/{group}/lost", App, |query| query.parse().map(LostShards))
+        .right(RightKind::Shard, 0),
+    route("POST", "/v1/shards/{group}/run/missed", App, |query| query.none(MissedWorker))
+        .right(RightKind::Shard, 0),
+
+    route("POST", "/v1/join", Admin, |query| query.none(Join)),
+    route("POST", "/v1/leave", Admin, |query| query.none(Leave)),
+    route("POST", "/v1/recover", Admin, |query| query.parse().map(Recover)),
+    route("PUT", "/v1/downgrade", Admin, |query| query.parse().map(Downgrade)),
+    route("DELETE", "/v1/downgrade", Admin, |query| query.none(CancelDowngrade)),
+    route("POST", "/v1/reload", Admin, |query| query.none(Reload)),
+    route("GET", "/v1/keys", Admin, |query| query.none(Keys)),
+    route("POST", "/v1/keys", Admin, |query| query.none(AddKey)),
+    route("PUT", "/v1/keys/{id}", Admin, |query| query.none(SpreadKey)),
+    route("DELETE", "/v1/keys/{id}", Admin, |query| query.parse().map(RemoveKey)),
+    route("PUT", "/v1/keys/{id}/primary", Admin, |query| query.none(PrimaryKey)),
+
+    route("GET", "/v1/openapi.json", Read, |query| query.none(Description)),
+    route("GET", "/metrics", Read, |query| query.none(Metrics)).monitoring(),
+    route("GET", "/healthz", Read, |query| query.none(Healthz)).monitoring(),
+    route("GET", "/readyz", Read, |query| query.none(Readyz)).monitoring(),
 ];
 
+const fn route(
+    method: &'static str,
+    path: &'static str,
+    class: Class,
+    parse: fn(Query) -> Result<Endpoint>,
+) -> Route {
+    Route {
+        method,
+        path,
+        class,
+        parse,
+        right: None,
+        is_session: false,
+        is_for_monitoring: false,
+    }
+}
+
+impl Route {
+    const fn right(mut self, kind: RightKind, argument: usize) -> Route {
+        self.right = Some(Right { kind, argument });
+        self
+    }
+
+    const fn session(mut self) -> Route {
+        self.is_session = true;
+        self
+    }
+
+    const fn monitoring(mut self) -> Route {
+        self.is_for_monitoring = true;
+        self
+    }
+
+    #[cfg(test)]
+    pub(in crate::api) fn refusal(&self, query: Query) -> Option<ApiError> {
+        (self.parse)(query).err()
+    }
+}
+
 /// The route that a request matches.
-pub(super) struct Route {
-    pub(super) endpoint: Endpoint,
+pub(super) struct Match {
+    pub(super) route: &'static Route,
+    /// The class of access that the request needs.
     pub(super) class: Class,
-    /// The decoded path parameters.
+    /// The decoded arguments in the path.
     pub(super) arguments: Vec<String>,
 }
 
-pub(super) fn find(path: &str, method: &Method) -> Result<Route> {
-    let Some((endpoint, methods, arguments)) =
-        ROUTES.iter().find_map(|(pattern, endpoint, methods)| {
-            Some((*endpoint, *methods, matches(pattern, path)?))
-        })
-    else {
-        let paths: Vec<&str> = ROUTES.iter().map(|(pattern, ..)| *pattern).collect();
-        let detail = format!("unknown path {path:?}; the paths are {}", paths.join(", "));
-        return Err(ApiError::new(Kind::NoSuchRoute, detail));
-    };
+pub(super) fn find(path: &str, method: &Method) -> Result<Match> {
     let wanted = if method == Method::HEAD {
         "GET"
     } else {
         method.as_str()
     };
-    let Some(&(_, class)) = methods.iter().find(|(name, _)| *name == wanted) else {
-        let names: Vec<&str> = methods.iter().map(|(name, _)| *name).collect();
-        let names = names.join(", ").replace("GET", "GET, HEAD");
-        let detail = format!("{path} supports {names}, not {method}");
-        return Err(ApiError::wrong_method(&names, detail));
-    };
+    let mut candidates = ROUTES.iter().filter(|route| route.method == wanted);
+    let found = candidates.find_map(|route| Some((route, matches(route.path, path)?)));
+    let (route, arguments) = found.ok_or_else(|| no_route(path, method))?;
     let decoded = arguments.into_iter().map(|argument| {
         decode(argument)
             .map_err(|error| ApiError::invalid(format!("invalid path {path:?}: {error}")))
     });
-    let arguments = decoded.collect::<Result<_>>()?;
-    Ok(Route {
-        endpoint,
-        class,
-        arguments,
+    Ok(Match {
+        route,
+        class: route.class,
+        arguments: decoded.collect::<Result<_>>()?,
     })
+}
+
+/// Lists the methods of the path, or all paths if it is unknown.
+fn no_route(path: &str, method: &Method) -> ApiError {
+    let routes = ROUTES
+        .iter()
+        .filter(|route| matches(route.path, path).is_some());
+    let methods: Vec<&str> = routes.map(|route| route.method).collect();
+    if methods.is_empty() {
+        let mut paths: Vec<&str> = ROUTES.iter().map(|route| route.path).collect();
+        paths.dedup();
+        let detail = format!("unknown path {path:?}; the paths are {}", paths.join(", "));
+        return ApiError::new(Kind::NoSuchRoute, detail);
+    }
+    let methods = methods.join(", ").replace("GET", "GET, HEAD");
+    let detail = format!("{path} supports {methods}, not {method}");
+    ApiError::wrong_method(&methods, detail)
 }
 
 /// Returns the segments that match the parameters of `pattern`, or `None` if the path does not

@@ -5,10 +5,11 @@ use std::fmt;
 use hyper::header::HeaderValue;
 use hyper::{Response, StatusCode};
 use muster_swim::{Incarnation, Instance, MemberInfo};
+use serde::Deserializer;
 
 use super::handler::{Handler, Result, empty};
 use crate::api::body::ResponseBody;
-use crate::api::error::ApiError;
+use crate::api::request::query::values;
 use crate::shapes::Cursor;
 
 /// The response header with the version that includes a change.
@@ -23,19 +24,16 @@ impl Version {
         Version(member.instance, member.incarnation)
     }
 
-    /// Parses the value of `at_least_incarnation`.
-    pub(super) fn parse(text: &str) -> Result<Version> {
-        // It has the same syntax as a cursor: two numbers joined by a dot.
-        let numbers = text.parse::<Cursor>().ok();
-        let version = numbers.and_then(|Cursor { origin, seq }| {
+    /// Parses the parameter `at_least_incarnation`.
+    pub(super) fn parameter<'de, D: Deserializer<'de>>(
+        given: D,
+    ) -> Result<Option<Version>, D::Error> {
+        let allowed = "the `Muster-Incarnation` header from the response to a tag change";
+        values::one(given, allowed, |text| {
+            // It has the same syntax as a cursor: two numbers joined by a dot.
+            let Cursor { origin, seq } = text.parse().ok()?;
             let incarnation = u32::try_from(seq).ok()?;
             Some(Version(Instance(origin), Incarnation(incarnation)))
-        });
-        version.ok_or_else(|| {
-            ApiError::invalid(format!(
-                "invalid at_least_incarnation {text:?}; use the `Muster-Incarnation` header from \
-                 the response to a tag change"
-            ))
         })
     }
 }

@@ -7,14 +7,9 @@ use smol::Timer;
 use smol::future::or;
 
 use super::handler::{Handler, Result};
-use super::table::Endpoint;
 use super::version::Version;
 use crate::agent::ViewRequest;
 use crate::api::error::{ApiError, Kind};
-use crate::api::request::query::parameters;
-
-/// The longest timeout that a client can request.
-const LONGEST: Duration = Duration::from_secs(300);
 
 /// The default time to wait for a view or an incarnation.
 pub(super) const VIEW: Duration = Duration::from_secs(10);
@@ -22,38 +17,9 @@ pub(super) const VIEW: Duration = Duration::from_secs(10);
 /// How up to date the response must be.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Freshness {
-    at_least: u64,
-    consistent: bool,
-    timeout: Duration,
-}
-
-impl Default for Freshness {
-    fn default() -> Freshness {
-        Freshness {
-            at_least: 0,
-            consistent: false,
-            timeout: VIEW,
-        }
-    }
-}
-
-impl Freshness {
-    /// Applies a query parameter. Returns false if it is not about freshness.
-    pub(super) fn take(&mut self, key: &str, value: &str) -> Result<bool> {
-        match key {
-            "at_least" => {
-                let error = || {
-                    let advice = "use the `view` of a response or an event";
-                    ApiError::invalid(format!("at_least {value:?} is not a view number; {advice}"))
-                };
-                self.at_least = value.parse().map_err(|_| error())?;
-            }
-            "consistent" => self.consistent = switch(key, value)?,
-            "timeout" => self.timeout = timeout(value)?,
-            _ => return Ok(false),
-        }
-        Ok(true)
-    }
+    pub(super) at_least: u64,
+    pub(super) consistent: bool,
+    pub(super) timeout: Duration,
 }
 
 impl Handler {
@@ -172,37 +138,4 @@ impl Handler {
         };
         or(work, late).await
     }
-}
-
-/// Whether a read with this query may wait for a change.
-pub(super) fn is_blocking(endpoint: Endpoint, query: &str) -> bool {
-    let blocks = |(key, value): &(String, String)| match key.as_str() {
-        "wait" => value != "false",
-        "since" => endpoint != Endpoint::History,
-        "at_least" | "at_least_incarnation" => true,
-        _ => false,
-    };
-    parameters(query).is_ok_and(|query| query.iter().any(blocks))
-}
-
-/// Parses `true` or `false`.
-pub(super) fn switch(key: &str, value: &str) -> Result<bool> {
-    let error = |_| ApiError::invalid(format!("`{key}` must be true or false, not {value:?}"));
-    value.parse().map_err(error)
-}
-
-/// Parses a timeout such as `500ms` or `10s`.
-pub(super) fn timeout(value: &str) -> Result<Duration> {
-    duration("timeout", value)
-}
-
-/// Parses the parameter `key`, which limits how long a request waits.
-pub(super) fn duration(key: &str, value: &str) -> Result<Duration> {
-    let duration = humantime::parse_duration(value).ok();
-    let duration = duration.filter(|duration| *duration <= LONGEST);
-    duration.ok_or_else(|| {
-        ApiError::invalid(format!(
-            "`{key}` must be a duration from 0s to 5m, such as 500ms or 10s, not {value:?}"
-        ))
-    })
 }

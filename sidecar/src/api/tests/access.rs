@@ -12,7 +12,7 @@ use crate::access::{Access, Lists, Peer, Rules};
 use crate::agent::CommandError;
 use crate::api::body::ResponseBody;
 use crate::api::listener::{Caller, ListenerName};
-use crate::api::routes::{Handler, ROUTES};
+use crate::api::routes::{Handler, ROUTES, Route};
 use crate::api::testing::World;
 use crate::api::testing::client::within;
 
@@ -109,24 +109,22 @@ fn every_route_admits_exactly_its_classes() {
         let handler = handler(&world);
         let unknown = refusal(&handler, STRANGER, "GET /v1/nothing").await;
         assert_eq!(unknown, Some("read_users"));
-        for (path, _, methods) in ROUTES {
-            for (method, _) in methods {
-                let route = format!("{method} {path}");
-                let (lowest, setting) = match *method {
-                    _ if ADMINISTRATION.contains(&&*route) => (ADMIN, "allow_users"),
-                    "GET" if !path.contains("ledger") => (READER, "read_users"),
-                    _ => (APP, "app_users"),
-                };
-                // Access is checked first, so a request that is admitted is then found invalid.
-                let request = route.replace(['{', '}'], "") + "?no-such-parameter=1";
-                for user in [STRANGER, READER, APP, OTHER_APP, ADMIN] {
-                    let expected = (user < lowest).then_some(setting);
-                    assert_eq!(
-                        refusal(&handler, user, &request).await,
-                        expected,
-                        "{route} {user}"
-                    );
-                }
+        for Route { method, path, .. } in ROUTES {
+            let route = format!("{method} {path}");
+            let (lowest, setting) = match *method {
+                _ if ADMINISTRATION.contains(&&*route) => (ADMIN, "allow_users"),
+                "GET" if !path.contains("ledger") => (READER, "read_users"),
+                _ => (APP, "app_users"),
+            };
+            // Access is checked first, so a request that is admitted is then found invalid.
+            let request = route.replace(['{', '}'], "") + "?no-such-parameter=1";
+            for user in [STRANGER, READER, APP, OTHER_APP, ADMIN] {
+                let expected = (user < lowest).then_some(setting);
+                assert_eq!(
+                    refusal(&handler, user, &request).await,
+                    expected,
+                    "{route} {user}"
+                );
             }
         }
     });

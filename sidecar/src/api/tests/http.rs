@@ -8,7 +8,7 @@ use smol::io::{AsyncReadExt, AsyncWriteExt};
 use smol::net::TcpStream;
 
 use crate::api::listener::slots::Usage;
-use crate::api::routes::ROUTES;
+use crate::api::routes::{ROUTES, Route};
 use crate::api::testing::client::{Connection, Reply, Stream, get, within};
 use crate::api::testing::openapi::check_response;
 use crate::api::testing::{World, stopper};
@@ -64,21 +64,15 @@ fn nothing_is_changed_over_tcp() {
     let world = World::new(100);
     let addr = world.open_http(&[]);
     world.run(async |_| {
-        for (path, _, methods) in ROUTES {
-            let changing = methods
-                .iter()
-                .map(|(name, _)| *name)
-                .filter(|m| *m != "GET");
-            for method in changing {
-                let path = path.replace("{name}", "n0").replace("{key}", "zone");
-                let path = path.replace("{app}", "web");
-                let fields = format!("Host: {addr}\r\nContent-Length: 0\r\n");
-                let reply = ask(addr, method, &path, &fields).await;
-                let (kind, detail) = reply.problem();
-                let found = (reply.status, kind.as_str());
-                assert_eq!(found, (403, "read-only"), "{method} {path}");
-                assert!(detail.contains("UNIX socket"), "{detail}");
-            }
+        for Route { method, path, .. } in ROUTES.iter().filter(|route| route.method != "GET") {
+            let path = path.replace("{name}", "n0").replace("{key}", "zone");
+            let path = path.replace("{app}", "web");
+            let fields = format!("Host: {addr}\r\nContent-Length: 0\r\n");
+            let reply = ask(addr, method, &path, &fields).await;
+            let (kind, detail) = reply.problem();
+            let found = (reply.status, kind.as_str());
+            assert_eq!(found, (403, "read-only"), "{method} {path}");
+            assert!(detail.contains("UNIX socket"), "{detail}");
         }
         let me: Value = get(&world.path, "/v1/members/n0").await.json();
         assert_eq!(me["tags"]["zone"], "west");
@@ -107,10 +101,7 @@ fn cross_site_requests_are_rejected_on_every_route() {
             ),
             (String::new(), (400, "invalid-request")),
         ] {
-            for (path, ..) in ROUTES
-                .iter()
-                .filter(|(_, _, methods)| methods.iter().any(|(name, _)| *name == "GET"))
-            {
+            for Route { path, .. } in ROUTES.iter().filter(|route| route.method == "GET") {
                 let reply = ask(addr, "GET", &path.replace("{name}", "n0"), &fields).await;
                 let (kind, _) = reply.problem();
                 assert_eq!((reply.status, kind.as_str()), expected, "{path} {fields:?}");

@@ -9,6 +9,7 @@ use muster_swim::{
 use serde_json::Value;
 
 use super::shards::Worker;
+use crate::api::request::query::Query;
 use crate::api::routes::ROUTES;
 use crate::api::testing::client::{Connection, Stream, ask, get, within};
 use crate::api::testing::openapi::{DESCRIPTION, check_response, check_schema, paths, seen};
@@ -19,11 +20,7 @@ use crate::shapes::{ENDINGS, EVENT_TYPES, HEALTHS, KEY_STATES, PLAINTEXTS, STATE
 fn the_description_has_exactly_the_served_routes() {
     let served: BTreeSet<(String, String)> = ROUTES
         .iter()
-        .flat_map(|(path, _, methods)| {
-            methods
-                .iter()
-                .map(|(method, _)| (path.to_string(), method.to_ascii_lowercase()))
-        })
+        .map(|route| (route.path.to_owned(), route.method.to_ascii_lowercase()))
         .collect();
     let described: BTreeSet<(String, String)> = paths()
         .flat_map(|(path, item)| {
@@ -32,6 +29,32 @@ fn the_description_has_exactly_the_served_routes() {
         })
         .collect();
     assert_eq!(served, described);
+}
+
+/// The error for an unknown parameter lists the fields of the route's parameter struct.
+#[test]
+fn every_route_accepts_exactly_the_described_parameters() {
+    for (path, item) in paths() {
+        for (method, operation) in item.as_object().expect("operations") {
+            let parameters = operation["parameters"].as_array().into_iter().flatten();
+            let described: BTreeSet<&str> = parameters
+                .filter(|parameter| parameter["in"] == "query")
+                .map(|parameter| parameter["name"].as_str().expect("a name"))
+                .collect();
+            let mut routes = ROUTES.iter().filter(|route| route.path == path);
+            let route = routes.find(|route| route.method.eq_ignore_ascii_case(method));
+            let query = Query::decode("unknown=1").expect("a query");
+            let refusal = route.expect("a route").refusal(query);
+            let detail = refusal.expect("a refusal").into_detail();
+            let list = detail.split_once("accepts ").map_or("", |(_, list)| list);
+            let accepted: BTreeSet<&str> = list
+                .split([',', ' '])
+                .filter(|word| !["", "and"].contains(word))
+                .map(|word| word.trim_end_matches("KEY"))
+                .collect();
+            assert_eq!(accepted, described, "{method} {path}");
+        }
+    }
 }
 
 #[test]

@@ -1,3 +1,6 @@
+use muster_swim::Token;
+use serde::Deserialize;
+
 use super::*;
 
 #[test]
@@ -39,4 +42,55 @@ fn parameters_come_in_order_and_decoded() {
     );
     assert_eq!(parameters(""), Ok(Vec::new()));
     assert_eq!(parameters("a=%"), Err(DecodeError));
+}
+
+#[derive(Debug, PartialEq, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Example {
+    #[serde(deserialize_with = "values::token")]
+    token: Token,
+    #[serde(default, deserialize_with = "values::switch")]
+    force: bool,
+    #[serde(default)]
+    tag: Vec<String>,
+}
+
+fn parse(text: &str) -> Result<Example, String> {
+    let parsed = Query::decode(text).and_then(Query::parse);
+    parsed.map_err(ApiError::into_detail)
+}
+
+#[test]
+fn a_repeated_parameter_has_its_last_value_unless_it_is_a_list() {
+    let expected = Example {
+        token: Token(2),
+        force: false,
+        tag: vec!["a b".to_owned(), String::new()],
+    };
+    assert_eq!(parse("tag=a+b&token=1&tag&token=2"), Ok(expected));
+}
+
+#[test]
+fn a_refusal_names_the_parameter_the_value_and_what_is_allowed() {
+    for (query, expected) in [
+        (
+            "token=x&token=1",
+            r#"`token` must be a whole number, not "x""#,
+        ),
+        ("token=1&force", r#"`force` must be true or false, not """#),
+        (
+            "token=1&force=on",
+            r#"`force` must be true or false, not "on""#,
+        ),
+        (
+            "token=1&to=n1",
+            r#"unknown parameter "to"; this route accepts token, force and tag"#,
+        ),
+        (
+            "force=true",
+            "`token` is required; use the fencing token from the lock's `held` line",
+        ),
+    ] {
+        assert_eq!(parse(query), Err(expected.to_owned()));
+    }
 }
