@@ -186,6 +186,7 @@ impl Error {
             title: code.to_owned().into(),
             status,
             detail: detail.to_owned(),
+            cli_detail: None,
             instance: None,
             paused: None,
         }))

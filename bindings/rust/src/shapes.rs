@@ -605,6 +605,9 @@ pub struct Problem {
     /// The cause of this occurrence, and what to do about it.
     #[serde(default)]
     pub detail: String,
+    /// The same text with commands and flags in place of routes and parameters, if it names any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cli_detail: Option<String>,
     /// The path of the request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub instance: Option<String>,

@@ -10,6 +10,7 @@ use muster_swim::{
     SeedError, ServiceError, ShardError, TagError,
 };
 
+use super::advice::{self, Advice};
 use crate::access::{Class, Peer};
 use crate::agent::{CommandError, ReloadError, ServiceFailure, ShardFailure, TagFailure};
 use crate::shapes;
@@ -22,6 +23,8 @@ pub(super) const MEDIA_TYPE: &str = "application/problem+json";
 pub(super) struct ApiError {
     kind: Kind,
     detail: String,
+    /// The detail for the command line, if its advice differs there.
+    cli_detail: Option<String>,
     paused: Option<bool>,
     /// The `Allow` header.
     allowed: Option<HeaderValue>,
@@ -171,8 +174,17 @@ impl ApiError {
         ApiError {
             kind,
             detail: detail.into(),
+            cli_detail: None,
             paused: None,
             allowed: None,
+        }
+    }
+
+    /// An error whose detail names a route or a parameter, which it takes from its argument.
+    pub(super) fn advising(kind: Kind, detail: impl Fn(&Advice) -> String) -> ApiError {
+        ApiError {
+            cli_detail: Some(detail(&advice::CLI)),
+            ..ApiError::new(kind, detail(&advice::API))
         }
     }
 
@@ -244,6 +256,7 @@ impl ApiError {
             title: title.into(),
             status: status.as_u16(),
             detail: self.detail.clone(),
+            cli_detail: self.cli_detail.clone(),
             instance: path.map(str::to_owned),
             paused: self.paused,
         }
@@ -427,16 +440,16 @@ impl From<CommandError> for ApiError {
         match error {
             CommandError::Tag(TagError::Key | TagError::Value(_)) => ApiError::invalid(text),
             CommandError::Tag(TagError::TooLarge(_) | TagError::TooMany) => {
-                let detail = format!("{text}: remove a tag first with DELETE /v1/tags/KEY");
-                ApiError::new(Kind::TagsFull, detail)
+                ApiError::advising(Kind::TagsFull, |advice| {
+                    format!("{text}: remove a tag first with {}", advice.remove_tag)
+                })
             }
             CommandError::App(error) => from_app_error(&error),
             CommandError::Seed(error) => from_seed_error(&error),
-            CommandError::NoSuchTag(_) => {
-                let detail = format!("{text}; GET /v1/members/NAME shows a member's tags");
-                ApiError::new(Kind::NoSuchTag, detail)
-            }
-            CommandError::Ask(error) => ApiError::new(kind_of_ask(&error), text),
+            CommandError::NoSuchTag(_) => ApiError::advising(Kind::NoSuchTag, |advice| {
+                format!("{text}; {}", advice.show_tags)
+            }),
+            CommandError::Ask(error) => from_ask_error(&error),
             CommandError::Call(error) => ApiError::new(kind_of_call(&error), text),
             CommandError::Ledger(error) => ApiError::new(kind_of_ledger(&error), text),
             CommandError::Lock(error) => ApiError::new(kind_of_lock(&error), text),
@@ -541,15 +554,21 @@ fn from_app_error(error: &AppError) -> ApiError {
     }
 }
 
-fn kind_of_ask(error: &AskError) -> Kind {
-    match error {
+fn from_ask_error(error: &AskError) -> ApiError {
+    let kind = match error {
         AskError::NoCoordinator => Kind::NoCoordinator,
         AskError::Unanswered => Kind::Unanswered,
         AskError::NoSuchMember(_) => Kind::NoSuchMember,
-        AskError::StillAlive(_) => Kind::StillAlive,
+        AskError::StillAlive(_) => {
+            return ApiError::advising(Kind::StillAlive, |advice| {
+                let force = advice.force_removal;
+                format!("{error}: stop it first, or remove it anyway with {force}")
+            });
+        }
         AskError::IsCoordinator(_) => Kind::IsCoordinator,
         AskError::Stopped => Kind::Stopping,
-    }
+    };
+    ApiError::new(kind, error.to_string())
 }
 
 fn kind_of_call(error: &CallError) -> Kind {
@@ -622,10 +641,9 @@ fn kind_of_recover(error: &RecoverError) -> Kind {
 fn from_seed_error(error: &SeedError) -> ApiError {
     match error {
         SeedError::Stopped => ApiError::new(Kind::Stopping, error.to_string()),
-        SeedError::TooMany => {
-            let detail = format!("{error}; GET /v1/status lists the current seeds");
-            ApiError::new(Kind::SeedsFull, detail)
-        }
+        SeedError::TooMany => ApiError::advising(Kind::SeedsFull, |advice| {
+            format!("{error}; {} lists the current seeds", advice.show_status)
+        }),
         SeedError::Malformed(_)
         | SeedError::Unresolved
         | SeedError::Refused
@@ -644,29 +662,39 @@ fn from_seed_error(error: &SeedError) -> ApiError {
 fn keys_refused(refusal: &KeyRefusal) -> ApiError {
     use muster_swim::KeyError;
     let text = refusal.to_string();
-    let (kind, advice) = match refusal {
-        KeyRefusal::NoKeys => (
-            Kind::NoKeys,
-            ". Give every member the same --key-file. If they run with `plaintext = \"send\"`, then \
-             change that to `accept`, and then remove `plaintext`. Reload all members after each \
-             step",
-        ),
-        KeyRefusal::NotJoined => (Kind::NoCoordinator, ""),
-        KeyRefusal::Busy => (Kind::KeysBusy, ""),
-        KeyRefusal::NotKept => (Kind::KeysNotKept, ""),
-        KeyRefusal::Lacking(_) => (Kind::KeyLacking, ""),
-        KeyRefusal::Needed(_) => (Kind::KeyNeeded, " with `force=true`"),
+    let kind = match refusal {
+        KeyRefusal::NoKeys => {
+            let detail = format!(
+                "{text}. Give every member the same --key-file. If they run with `plaintext = \
+                 \"send\"`, then change that to `accept`, and then remove `plaintext`. Reload all \
+                 members after each step"
+            );
+            return ApiError::new(Kind::NoKeys, detail);
+        }
+        KeyRefusal::NotJoined => Kind::NoCoordinator,
+        KeyRefusal::Busy => Kind::KeysBusy,
+        KeyRefusal::NotKept => Kind::KeysNotKept,
+        KeyRefusal::Lacking(_) => Kind::KeyLacking,
+        KeyRefusal::Needed(_) => {
+            return ApiError::advising(Kind::KeyNeeded, |advice| {
+                format!("{text} with {}", advice.force)
+            });
+        }
         KeyRefusal::Key(error) => match error {
             KeyError::Malformed | KeyError::MalformedId | KeyError::Empty | KeyError::Known(_) => {
-                (Kind::InvalidRequest, "")
+                Kind::InvalidRequest
             }
-            KeyError::TooMany => (
-                Kind::KeysFull,
-                "; DELETE /v1/keys/ID?grace=0s removes a key immediately",
-            ),
-            KeyError::Unknown(_) => (Kind::NoSuchKey, ""),
-            KeyError::IsPrimary(_) | KeyError::Last(_) => (Kind::KeyNeeded, ""),
+            KeyError::TooMany => {
+                return ApiError::advising(Kind::KeysFull, |advice| {
+                    format!(
+                        "{text}; {} removes a key immediately",
+                        advice.remove_key_now
+                    )
+                });
+            }
+            KeyError::Unknown(_) => Kind::NoSuchKey,
+            KeyError::IsPrimary(_) | KeyError::Last(_) => Kind::KeyNeeded,
         },
     };
-    ApiError::new(kind, format!("{text}{advice}"))
+    ApiError::new(kind, text)
 }

@@ -3,6 +3,7 @@
 //! `listener` binds the listeners and identifies their clients, `server` accepts and limits
 //! connections, `routes` handles requests, and `body` streams the responses.
 
+mod advice;
 mod body;
 mod consul;
 mod error;

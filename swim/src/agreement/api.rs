@@ -133,10 +133,7 @@ pub enum AskError {
     #[error("{0:?} is not a member of the cluster")]
     NoSuchMember(String),
     /// The member still responds, so it would rejoin automatically.
-    #[error(
-        "{0:?} still answers and would rejoin automatically: stop it first, or remove it anyway \
-         with --force (`force=true` in the API)"
-    )]
+    #[error("{0:?} still answers and would rejoin automatically")]
     StillAlive(String),
     /// The member is the coordinator, which does not remove itself.
     #[error(

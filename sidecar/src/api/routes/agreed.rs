@@ -9,6 +9,7 @@ use serde::{Deserialize, Deserializer};
 use super::handler::{Handler, Result, json};
 use super::state::no_such_member;
 use crate::agent::ViewRequest;
+use crate::api::advice::Advice;
 use crate::api::body::ResponseBody;
 use crate::api::error::{ApiError, Kind};
 use crate::api::listener::Caller;
@@ -78,8 +79,8 @@ impl Handler {
         let now = self.handle.clock().now();
         let look = |node: &Node| (node.agreement(now), node.epoch_may_go_on());
         let (agreement, paused) = self.handle.read(look);
-        let detail = without_coordinator(&agreement, paused, waited);
-        ApiError::new(Kind::NoCoordinator, detail).paused(paused)
+        let detail = |advice: &Advice| without_coordinator(&agreement, paused, waited, advice);
+        ApiError::advising(Kind::NoCoordinator, detail).paused(paused)
     }
 
     pub(super) fn evidence(&self, name: &str) -> Result<Response<ResponseBody>> {
@@ -137,6 +138,7 @@ fn without_coordinator(
     agreement: &Agreement,
     paused: Option<bool>,
     waited: Option<Duration>,
+    advice: &Advice,
 ) -> String {
     let (quorum, epoch) = (agreement.quorum.as_str(), agreement.epoch.0);
     let mut text = format!("there is no coordinator now (quorum: {quorum})");
@@ -145,9 +147,11 @@ fn without_coordinator(
         text.push_str(&format!(", and none was elected within {waited}"));
     }
     text.push_str(&match agreement.quorum {
-        Quorum::Forming => ": this member has not formed or joined a cluster yet; GET /v1/members \
-            lists the members that it has found"
-            .to_owned(),
+        Quorum::Forming => format!(
+            ": this member has not formed or joined a cluster yet; {} lists the members that it \
+             has found",
+            advice.list_members
+        ),
         Quorum::Held if paused == Some(true) => format!(
             ": the last one (epoch {epoch}) has paused, and usually resumes or is replaced within \
              3 s"
@@ -160,16 +164,17 @@ fn without_coordinator(
             let voters: Vec<&str> = agreement.voters.iter().map(|name| name.as_str()).collect();
             format!(
                 ": a majority of the voters ({}) is unreachable from here, or has lost its stored \
-                 state; the last epoch is {epoch}; see GET /v1/status for details. If other \
+                 state; the last epoch is {epoch}; see {} for details. If other \
                  members have a coordinator, this host is cut off: fix its network. If the voters \
                  are lost permanently, `muster recover` restores the quorum",
-                voters.join(", ")
+                voters.join(", "),
+                advice.show_status
             )
         }
     });
-    text.push_str(match waited {
-        Some(_) => "; wait longer with `timeout`",
-        None => "; `GET /v1/coordinator?wait=true` waits for one",
+    text.push_str(&match waited {
+        Some(_) => format!("; wait longer with {}", advice.timeout),
+        None => format!("; {} waits for one", advice.await_coordinator),
     });
     text
 }

@@ -295,18 +295,21 @@ fn why_unresolved(error: &ApiError, may_be_uninformed: bool) -> Option<Unknown> 
 fn shard_of(target: &str, key: Option<&str>) -> Result<Option<ShardQuery>> {
     match (target.strip_prefix("@shard."), key) {
         (None, None) => Ok(None),
-        (None, Some(_)) => Err(ApiError::invalid(
-            "`shard_key` requires the target @shard.GROUP",
-        )),
+        (None, Some(_)) => Err(ApiError::advising(Kind::InvalidRequest, |advice| {
+            format!("{} requires the target @shard.GROUP", advice.shard_key)
+        })),
         (Some(group), Some(key)) => Ok(Some(key_query(group_name(group)?, key))),
         (Some(rest), None) => {
             let parts = rest.rsplit_once('.');
             let parts = parts.filter(|(_, shard)| shard.bytes().all(|byte| byte.is_ascii_digit()));
             let Some((group, shard)) = parts else {
-                return Err(ApiError::invalid(format!(
-                    "the target {target:?} names no shard; use @shard.GROUP.N, or @shard.GROUP \
-                     with `shard_key`"
-                )));
+                return Err(ApiError::advising(Kind::InvalidRequest, |advice| {
+                    format!(
+                        "the target {target:?} names no shard; use @shard.GROUP.N, or \
+                         @shard.GROUP with {}",
+                        advice.shard_key
+                    )
+                }));
             };
             Ok(Some(ShardQuery::Shard(
                 group_name(group)?,

@@ -105,9 +105,12 @@ impl Handler {
             return Err(CommandError::from(KeyRefusal::NoKeys).into());
         }
         let late = || {
-            let detail = "some members did not report their keys in time; check GET /v1/keys \
-                before you retry";
-            ApiError::new(Kind::Unanswered, detail)
+            ApiError::advising(Kind::Unanswered, |advice| {
+                format!(
+                    "some members did not report their keys in time; check {} before you retry",
+                    advice.list_keys
+                )
+            })
         };
         let change = async {
             let report = self.features.cluster.change_keys(command).await;

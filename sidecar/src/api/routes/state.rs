@@ -208,11 +208,13 @@ impl Handler {
 }
 
 pub(super) fn no_such_member(name: &str) -> ApiError {
-    let detail = format!(
-        "no member {name:?} is known to this agent; GET /v1/members lists the members. Names are \
-         case-sensitive, and special characters in a path must be percent-encoded"
-    );
-    ApiError::new(Kind::NoSuchMember, detail)
+    ApiError::advising(Kind::NoSuchMember, |advice| {
+        format!(
+            "no member {name:?} is known to this agent; {} lists the members. Names are \
+             case-sensitive, and special characters in a path must be percent-encoded",
+            advice.list_members
+        )
+    })
 }
 
 /// The status without the timing. That and `not_alive` each take a pass over all members.

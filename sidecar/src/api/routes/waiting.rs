@@ -36,11 +36,13 @@ impl Handler {
             return Ok(());
         }
         let unconfirmed = |after: &str| {
-            let detail = format!(
-                "the coordinator did not confirm the latest view{after}; retry, or omit \
-                 `consistent` to read this agent's own view"
-            );
-            ApiError::new(Kind::Unanswered, detail)
+            ApiError::advising(Kind::Unanswered, |advice| {
+                format!(
+                    "the coordinator did not confirm the latest view{after}; retry, or omit \
+                     {} to read this agent's own view",
+                    advice.consistent
+                )
+            })
         };
         let fresh = async {
             if consistent {
@@ -61,11 +63,13 @@ impl Handler {
                 return unconfirmed(&format!(" within {waited}"));
             }
             let known = self.handle.read(view);
-            let detail = format!(
-                "view {at_least} did not arrive within {waited}; this member knows view {known}. \
-                 Retry, query another member, or raise `timeout`"
-            );
-            ApiError::new(Kind::ViewNotReached, detail)
+            ApiError::advising(Kind::ViewNotReached, |advice| {
+                format!(
+                    "view {at_least} did not arrive within {waited}; this member knows view {known}. \
+                     Retry, query another member, or raise {}",
+                    advice.timeout
+                )
+            })
         };
         self.wait(timeout, fresh, late).await
     }
@@ -88,11 +92,13 @@ impl Handler {
                 Some(known) => format!("knows {known}"),
                 None => "does not know that member".to_owned(),
             };
-            let detail = format!(
-                "incarnation {wanted} of {name:?} did not arrive within {waited}; this member \
-                 {known}. Retry, or raise `timeout`"
-            );
-            ApiError::new(Kind::IncarnationNotReached, detail)
+            ApiError::advising(Kind::IncarnationNotReached, |advice| {
+                format!(
+                    "incarnation {wanted} of {name:?} did not arrive within {waited}; this member \
+                     {known}. Retry, or raise {}",
+                    advice.timeout
+                )
+            })
         };
         self.wait(timeout, self.until(is_reached), late).await
     }

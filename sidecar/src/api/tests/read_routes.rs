@@ -158,6 +158,11 @@ fn one_member_is_found_by_its_encoded_name() {
             detail.contains("\"n/9\"") && detail.contains("GET /v1/members"),
             "{detail}"
         );
+        let for_cli = detail.replace("GET /v1/members", "`muster members`");
+        assert_eq!(
+            reply.json::<crate::shapes::Problem>().cli_detail,
+            Some(for_cli)
+        );
     });
 }
 

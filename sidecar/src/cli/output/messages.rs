@@ -1,5 +1,4 @@
-//! Formats client errors for the command line, replacing API routes and parameters with the
-//! equivalent commands and flags.
+//! Formats client errors for the command line.
 
 use std::io;
 
@@ -8,39 +7,6 @@ use muster_client::{Attempt, Error, OLDEST_AGENT};
 
 use super::table::printable;
 use crate::descendants::Process;
-
-/// Phrases in the API's error messages, and their command-line equivalents. A phrase must match the
-/// text in `api` exactly, and must come before any shorter phrase that it contains.
-const REPLACEMENTS: [(&str, &str); 15] = [
-    (
-        "`GET /v1/coordinator?wait=true`",
-        "`muster coordinator --wait`",
-    ),
-    (" (`force=true` in the API)", ""),
-    ("`force=true`", "`--force`"),
-    ("`shard_key`", "`--shard-key`"),
-    ("`release_timeout`", "`--release-timeout`"),
-    ("GET /v1/shards", "`muster shards`"),
-    ("`timeout`", "`--timeout`"),
-    ("`consistent`", "`--consistent`"),
-    ("DELETE /v1/tags/KEY", "`muster tag remove KEY`"),
-    (
-        "GET /v1/members/NAME shows a member's tags",
-        "`muster tag list` shows its tags",
-    ),
-    // The same advice from an agent of release 0.2.
-    (
-        "GET /v1/status and its member show which it has",
-        "`muster tag list` shows its tags",
-    ),
-    (
-        "DELETE /v1/keys/ID?grace=0s",
-        "`muster keys remove ID --grace 0s`",
-    ),
-    ("GET /v1/keys", "`muster keys list`"),
-    ("GET /v1/status", "`muster status`"),
-    ("GET /v1/members", "`muster members`"),
-];
 
 /// The advice for a broken connection. The client library adds it to some reasons by itself.
 const IS_IT_RUNNING: &str = "; check that the agent is running";
@@ -58,13 +24,9 @@ pub(crate) fn processes(all: &[Process]) -> String {
     }
 }
 
-/// Rewrites the `detail` of an API problem in terms of commands and flags.
-pub(crate) fn in_cli_terms(detail: &str) -> String {
-    REPLACEMENTS
-        .iter()
-        .fold(detail.to_owned(), |text, (api, command)| {
-            text.replace(api, command)
-        })
+/// The detail of an error, with its advice in commands and flags if the agent has sent those.
+pub(crate) fn detail(problem: &Problem) -> &str {
+    problem.cli_detail.as_deref().unwrap_or(&problem.detail)
 }
 
 /// Formats a client error, with advice where there is any.
@@ -139,7 +101,7 @@ fn attempt_error(attempt: &Attempt) -> String {
 }
 
 fn refusal(problem: &Problem) -> String {
-    match problem.detail.as_str() {
+    match detail(problem) {
         _ if problem.word() == "no-such-route" => "the agent runs an earlier release that lacks \
             this feature: upgrade the agent, or restart it after its upgrade"
             .to_owned(),
@@ -148,8 +110,8 @@ fn refusal(problem: &Problem) -> String {
             problem.title, problem.status
         ),
         // A cron job ends like this on all hosts but one, so it must not read like an error.
-        detail if problem.word() == "lock-held" => in_cli_terms(detail),
-        detail => format!("the agent rejected the request: {}", in_cli_terms(detail)),
+        detail if problem.word() == "lock-held" => detail.to_owned(),
+        detail => format!("the agent rejected the request: {detail}"),
     }
 }
 
@@ -170,7 +132,7 @@ mod tests {
 
     use muster_client::{Client, Error};
 
-    use super::{describe, in_cli_terms};
+    use super::describe;
 
     fn error_for(socket: &Path) -> String {
         let nobody = Client::find(Some(socket)).expect_err("nothing listens on the socket");
@@ -178,24 +140,11 @@ mod tests {
     }
 
     #[test]
-    fn routes_and_parameters_become_commands_and_flags() {
-        assert_eq!(
-            in_cli_terms(
-                "\"n3\" answers; `force=true` removes it, and GET /v1/status shows who \
-                         votes"
-            ),
-            "\"n3\" answers; `--force` removes it, and `muster status` shows who votes"
-        );
-        assert_eq!(
-            in_cli_terms(
-                "`GET /v1/coordinator?wait=true` waits; wait longer with `timeout`, or leave out \
-                 `consistent`"
-            ),
-            "`muster coordinator --wait` waits; wait longer with `--timeout`, or leave out `--consistent`"
-        );
-        let still_alive = muster_swim::AskError::StillAlive("n3".to_owned()).to_string();
-        assert!(in_cli_terms(&still_alive).ends_with("remove it anyway with --force"));
-        assert_eq!(in_cli_terms("as it is"), "as it is");
+    fn rejection_gives_its_advice_in_commands_and_flags() {
+        let problem = r#"{"detail":"raise `timeout`","cli_detail":"raise `--timeout`"}"#;
+        let problem = serde_json::from_str(problem).expect("a problem");
+        let refused = "the agent rejected the request: raise `--timeout`";
+        assert_eq!(describe(&Error::Refused(problem)), refused);
     }
 
     #[test]
@@ -228,7 +177,7 @@ mod tests {
             reason: String::new(),
             problem: Some(problem),
         };
-        let refused = "the agent rejected the request: 'x' has no port: `muster status`";
+        let refused = "the agent rejected the request: 'x' has no port: GET /v1/status";
         assert_eq!(describe(&lacks), refused);
         let Error::OtherVersion { problem, .. } = lacks else {
             unreachable!("constructed above");

@@ -3,6 +3,7 @@ use std::time::Duration;
 use muster_swim::{Agreement, Epoch, Name, Quorum, Role, View};
 
 use super::without_coordinator;
+use crate::api::advice;
 
 fn detail(quorum: Quorum, waited: Option<Duration>) -> String {
     detail_with(quorum, Some(false), waited)
@@ -23,7 +24,7 @@ fn detail_with(quorum: Quorum, paused: Option<bool>, waited: Option<Duration>) -
         conflict: None,
         memory_failed: false,
     };
-    without_coordinator(&agreement, paused, waited)
+    without_coordinator(&agreement, paused, waited, &advice::API)
 }
 
 #[test]

@@ -96,7 +96,7 @@ pub(crate) async fn run(client: &AsyncClient, args: &RecoverArgs) -> Result<(), 
         )),
         Err(Error::Refused(problem)) => print_line(format!(
             "Recovery has started, but there is no coordinator yet ({}); check `muster status`.",
-            printable(&messages::in_cli_terms(&problem.detail))
+            printable(messages::detail(&problem))
         )),
         Err(error) => Err(error.into()),
     }

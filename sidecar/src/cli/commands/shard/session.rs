@@ -165,7 +165,7 @@ impl Session<'_, '_> {
     fn on_line(&mut self, line: &ShardLine) {
         let group = &self.worker.group;
         let detail = line.detail.as_deref().or(line.reason.as_deref());
-        let detail = printable(&messages::in_cli_terms(detail.unwrap_or_default()));
+        let detail = printable(detail.unwrap_or_default());
         let shards = || shard_list(line.shards.iter().map(|shard| shard.shard));
         if line.until.is_some() {
             // The guards have begun to stop the commands, and the agent must learn of that.
