@@ -82,24 +82,13 @@ groups:
           description: "The two stay separate. `muster status` on that host shows the other's address, and how to end the conflict."
           manual: docs/cluster.md#two-clusters
 
-      # Agents before release 0.3 have only muster_memory_failed. `or` yields one alert for an agent that has both.
       - alert: MusterStorageFailed
-        expr: muster_storage_failed == 1 or muster_memory_failed == 1
+        expr: muster_storage_failed == 1
         labels: { severity: critical }
         annotations:
           summary: "The agent at {{ $labels.instance }} could not write to its data directory, and no longer votes"
           description: "Free disk space or repair the disk. The agent then resumes by itself."
           manual: docs/cluster.md#the-data-directory
-
-      # An alias for routes that match this name. Its severity keeps routes that match by severity from paging twice.
-      # Delete this rule if no route uses the name.
-      - alert: MusterMemoryFailed
-        expr: muster_storage_failed == 1 or muster_memory_failed == 1
-        labels: { severity: none, alias_of: MusterStorageFailed }
-        annotations:
-          summary: "The agent at {{ $labels.instance }} could not write to its data directory, and no longer votes"
-          description: "This is a disk problem, not a RAM problem. Free disk space or repair the disk. The agent then resumes by itself."
-          manual: docs/monitoring.md#alerts
 
       - alert: MusterLate
         expr: increase(muster_late_total[10m]) > 10

@@ -78,7 +78,7 @@ type Series = (&'static str, &'static str, &'static str);
 
 /// For each alert, the series of a lasting fault.
 #[rustfmt::skip]
-const FAULTS: [(&str, &[Series]); 22] = [
+const FAULTS: [(&str, &[Series]); 21] = [
     ("QuorumLost", &[("quorum", r#"state="lost""#, "1")]),
     ("FaultToleranceReduced", &[
         ("fault_tolerance", "", "0"), ("voters", "", "3"), ("quorum", r#"state="held""#, "1"),
@@ -90,7 +90,6 @@ const FAULTS: [(&str, &[Series]); 22] = [
     ("Coordinator", &[("coordinator", "", "0")]),
     ("Conflict", &[("conflict", "", "1")]),
     ("StorageFailed", &[("storage_failed", "", "1")]),
-    ("MemoryFailed", &[("memory_failed", "", "1")]),
     ("Late", &[("late_total", "", "+")]),
     ("Stranger", &[("dropped_total", r#"reason="key""#, "+")]),
     ("ServiceDown", &[("service_down", r#"service="web""#, "1")]),

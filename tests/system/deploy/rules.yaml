@@ -44,7 +44,7 @@ tests:
       - { series: 'muster_ready{job="muster", instance="db4"}', values: "0x40" }
       - { series: 'muster_quorum{job="muster", instance="db4", state="lost"}', values: "0x40" }
       - { series: 'muster_conflict{job="muster", instance="db5"}', values: "1x40" }
-      - { series: 'muster_memory_failed{job="muster", instance="db6"}', values: "1x40" }
+      - { series: 'muster_storage_failed{job="muster", instance="db6"}', values: "1x40" }
       - { series: 'muster_late_total{job="muster", instance="db7"}', values: "0+1x40" }
       - { series: 'muster_late_total{job="muster", instance="db8"}', values: "0x20 1x20" }
       - { series: 'muster_dropped_total{job="muster", instance="db9", reason="key"}', values: "0+1x40" }
@@ -59,7 +59,6 @@ tests:
           - { labels: '{alertname="MusterNotReady", instance="db4"}', value: 1 }
           - { labels: '{alertname="MusterConflict", instance="db5"}', value: 1 }
           - { labels: '{alertname="MusterStorageFailed", instance="db6"}', value: 1 }
-          - { labels: '{alertname="MusterMemoryFailed", instance="db6"}', value: 1 }
           - { labels: '{alertname="MusterLate", instance="db7"}', value: 1 }
           - { labels: '{alertname="MusterStranger", instance="db9"}', value: 1 }
           - { labels: '{alertname="MusterStranger", instance="db10"}', value: 1 }
@@ -93,22 +92,16 @@ tests:
         exp_samples:
           - { labels: '{alertname="MusterFaultToleranceReduced", job="three"}', value: 1 }
 
-  - name: a storage failure raises one critical alert and its alias, on agents of either release
+  - name: a storage failure raises one critical alert
     interval: 15s
     input_series:
-      - { series: 'muster_memory_failed{job="muster", instance="old"}', values: "1x4" }
-      - { series: 'muster_memory_failed{job="muster", instance="new"}', values: "1x4" }
-      - { series: 'muster_storage_failed{job="muster", instance="new"}', values: "1x4" }
-      - { series: 'muster_memory_failed{job="muster", instance="healthy"}', values: "0x4" }
+      - { series: 'muster_storage_failed{job="muster", instance="full"}', values: "1x4" }
       - { series: 'muster_storage_failed{job="muster", instance="healthy"}', values: "0x4" }
     promql_expr_test:
-      - expr: count by (alertname, severity, alias_of, instance) (ALERTS{alertstate="firing"})
+      - expr: count by (alertname, severity, instance) (ALERTS{alertstate="firing"})
         eval_time: 1m
         exp_samples:
-          - { labels: '{alertname="MusterStorageFailed", severity="critical", instance="old"}', value: 1 }
-          - { labels: '{alertname="MusterStorageFailed", severity="critical", instance="new"}', value: 1 }
-          - { labels: '{alertname="MusterMemoryFailed", severity="none", alias_of="MusterStorageFailed", instance="old"}', value: 1 }
-          - { labels: '{alertname="MusterMemoryFailed", severity="none", alias_of="MusterStorageFailed", instance="new"}', value: 1 }
+          - { labels: '{alertname="MusterStorageFailed", severity="critical", instance="full"}', value: 1 }
 
   - name: shards raise an alert only if they stay unowned, also across a change of coordinator
     interval: 15s

@@ -387,18 +387,8 @@ static TABLE: &[Metric] = &[
         answers
     ),
     metric!(
-        Counter "muster_answers"
-        "Alias of muster_http_responses_total",
-        answers
-    ),
-    metric!(
         Gauge "muster_storage_failed"
         "1 from a failed write to the data directory until the disk works again; this member does not vote meanwhile",
-        storage_failed
-    ),
-    metric!(
-        Gauge "muster_memory_failed"
-        "Alias of muster_storage_failed, which is about the disk and not about RAM",
         storage_failed
     ),
     metric!(

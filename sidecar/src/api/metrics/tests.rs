@@ -134,7 +134,7 @@ fn every_metric_is_scraped_in_both_formats() {
 }
 
 #[test]
-fn aliases_have_the_same_samples_as_their_metrics() {
+fn a_storage_failure_and_a_refused_request_are_reported() {
     let world = World::new(100);
     let shared = world.shared();
     shared.listeners.socket.count(hyper::StatusCode::NOT_FOUND);
@@ -147,9 +147,7 @@ fn aliases_have_the_same_samples_as_their_metrics() {
     let found = samples(&page);
     for name in [
         "muster_storage_failed",
-        "muster_memory_failed",
         "muster_http_responses_total{status=\"4xx\"}",
-        "muster_answers_total{status=\"4xx\"}",
     ] {
         assert_eq!(found.get(name), Some(&1.0), "{name} in {page}");
     }
