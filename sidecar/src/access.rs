@@ -11,6 +11,7 @@ use std::os::fd::AsFd;
 
 use ipnet::IpNet;
 use nix::sys::socket::{getsockopt, sockopt};
+use strum::IntoStaticStr;
 
 pub(crate) use self::accounts::UnknownName;
 pub(crate) use self::accounts::{AccountKind, KnownIds, user_name};
@@ -69,7 +70,8 @@ impl Access {
 }
 
 /// What a client may do. Each class includes those before it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub(crate) enum Class {
     Read,
     /// Locks, shards, apps, services, calls and ledgers.
@@ -81,11 +83,7 @@ pub(crate) enum Class {
 impl Class {
     /// The name in the API.
     pub(crate) fn as_str(self) -> &'static str {
-        match self {
-            Class::Read => "read",
-            Class::App => "app",
-            Class::Admin => "admin",
-        }
+        self.into()
     }
 }
 

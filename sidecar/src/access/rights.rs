@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
 
+use strum::{EnumString, IntoStaticStr, VariantNames};
+
 use super::Peer;
 use super::accounts::{AccountKind, KnownIds};
 
@@ -14,7 +16,8 @@ pub(crate) const CONSUL_HTTP: &str = "consul-http";
 const ZONE: &str = "zone";
 
 /// What kind of name a right is about.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, EnumString, IntoStaticStr, VariantNames)]
+#[strum(serialize_all = "kebab-case")]
 pub(crate) enum RightKind {
     Lock,
     Shard,
@@ -62,26 +65,8 @@ struct Right {
 }
 
 impl RightKind {
-    pub(crate) const ALL: [RightKind; 7] = [
-        RightKind::Lock,
-        RightKind::Shard,
-        RightKind::Service,
-        RightKind::Ledger,
-        RightKind::Call,
-        RightKind::Answer,
-        RightKind::Tag,
-    ];
-
     pub(crate) fn as_str(self) -> &'static str {
-        match self {
-            RightKind::Lock => "lock",
-            RightKind::Shard => "shard",
-            RightKind::Service => "service",
-            RightKind::Ledger => "ledger",
-            RightKind::Call => "call",
-            RightKind::Answer => "answer",
-            RightKind::Tag => "tag",
-        }
+        self.into()
     }
 }
 
@@ -234,11 +219,8 @@ impl FromStr for Right {
 
     fn from_str(word: &str) -> Result<Right, String> {
         let (kind, name) = word.split_once(':').unwrap_or((word, ""));
-        let Some(kind) = RightKind::ALL
-            .into_iter()
-            .find(|known| known.as_str() == kind)
-        else {
-            let kinds = RightKind::ALL.map(RightKind::as_str).join(", ");
+        let Ok(kind) = kind.parse() else {
+            let kinds = RightKind::VARIANTS.join(", ");
             return Err(format!(
                 "{word:?} is not a right; write KIND:NAME, with one of {kinds}"
             ));

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::task::Waker;
 
 use muster_client::shapes::{EndpointEvent, ShardEvent};
+use strum::IntoStaticStr;
 
 use self::block::Block;
 pub(crate) use self::filter::Types;
@@ -57,7 +58,8 @@ pub(crate) struct EventLog {
 pub(crate) struct ReaderId(u64);
 
 /// Why a stream cannot resume from a cursor, and must restart from a snapshot.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub(crate) enum Gap {
     /// The cursor comes from another agent, or from an earlier run of this one.
     OtherOrigin,
@@ -275,11 +277,7 @@ impl EventLog {
 impl Gap {
     /// The reason as it appears in a `reset` event.
     pub(crate) fn as_str(self) -> &'static str {
-        match self {
-            Gap::OtherOrigin => "other-origin",
-            Gap::TooOld => "too-old",
-            Gap::Unknown => "unknown",
-        }
+        self.into()
     }
 }
 

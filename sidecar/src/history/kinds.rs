@@ -1,144 +1,234 @@
-//! The enums in a record.
+//! The enums in a record. Their names are stored, so a renamed variant must keep its former one.
+//!
+//! The enums inside [`Kind`] have a default only because `Kind::iter` needs a value of each.
 
-use super::named_enum::{closed_enum, open_enum};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use siphasher::sip::SipHasher13;
+use strum::{AsRefStr, EnumIter, EnumString, IntoEnumIterator, IntoStaticStr};
 
-open_enum! {
-    /// The type of a record.
-    pub(crate) enum Kind {
-        MemberUp = "member-up",
-        MemberUpdated = "member-updated",
-        MemberSuspect = "member-suspect",
-        MemberDegraded = "member-degraded",
-        MemberUnreachable = "member-unreachable",
-        MemberReachable = "member-reachable",
-        MemberDead = "member-dead",
-        MemberLeft = "member-left",
-        MemberRetired = "member-retired",
-        CoordinatorChanged = "coordinator-changed",
-        QuorumLost = "quorum-lost",
-        QuorumRegained = "quorum-regained",
-        SelfRemoved = "self-removed",
-        SelfReadmitted = "self-readmitted",
-        AgentStarted = "agent-started",
-        AgentStopped = "agent-stopped",
-        AgentCrashed = "agent-crashed",
-        ClockSet = "clock-set",
-        AppUp = "app-up",
-        AppDown = "app-down",
-        AppHealth = "app-health",
-        LockHeld = "lock-held",
-        LockFree = "lock-free",
-        LockFailed = "lock-failed",
-        LockLost = "lock-lost",
-        ShardOwned = "shard-owned",
-        ShardFree = "shard-free",
-        ShardFailed = "shard-failed",
-        ShardLost = "shard-lost",
-        Resolved = "resolved",
-    }
-    includes Condition, Action, Operation, Run
+use super::fixed_hash::FixedHash;
+
+/// The type of a record.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, AsRefStr, EnumIter)]
+#[strum(serialize_all = "kebab-case")]
+pub(crate) enum Kind {
+    MemberUp,
+    MemberUpdated,
+    MemberSuspect,
+    MemberDegraded,
+    MemberUnreachable,
+    MemberReachable,
+    MemberDead,
+    MemberLeft,
+    MemberRetired,
+    CoordinatorChanged,
+    QuorumLost,
+    QuorumRegained,
+    SelfRemoved,
+    SelfReadmitted,
+    AgentStarted,
+    AgentStopped,
+    AgentCrashed,
+    ClockSet,
+    AppUp,
+    AppDown,
+    AppHealth,
+    LockHeld,
+    LockFree,
+    LockFailed,
+    LockLost,
+    ShardOwned,
+    ShardFree,
+    ShardFailed,
+    ShardLost,
+    Resolved,
+    #[strum(transparent)]
+    Condition(Condition),
+    #[strum(transparent)]
+    Action(Action),
+    #[strum(transparent)]
+    Operation(Operation),
+    #[strum(transparent)]
+    Run(Run),
+    /// A value that this release does not interpret. Only `From<&str>` creates it.
+    #[strum(transparent)]
+    Other(Box<str>),
 }
 
-closed_enum! {
-    /// A problem that the coordinator opens with a record, and ends with [`Kind::Resolved`].
-    pub(crate) enum Condition {
-        ServiceDown = "service-down",
-        LockVacant = "lock-vacant",
-        ShardsUnowned = "shards-unowned",
-        ShardsFailing = "shards-failing",
-    }
+/// A problem that the coordinator opens with a record, and ends with [`Kind::Resolved`].
+#[derive(AsRefStr, EnumString, IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Condition {
+    #[default]
+    ServiceDown,
+    LockVacant,
+    ShardsUnowned,
+    ShardsFailing,
 }
 
-closed_enum! {
-    /// What an operator has done to a lock.
-    pub(crate) enum Action {
-        Paused = "lock-paused",
-        Resumed = "lock-resumed",
-        Moved = "lock-moved",
-        Revoked = "lock-revoked",
-    }
-}
-
-closed_enum! {
-    /// What an operator has done to the cluster.
-    pub(crate) enum Operation {
-        KeyRotated = "key-rotated",
-        MemberRemoved = "member-removed",
-        ClusterRecovered = "cluster-recovered",
-    }
-}
-
-closed_enum! {
-    /// A step in the run of a cron job.
-    pub(crate) enum Run {
-        Started = "run-started",
-        Exited = "run-exited",
-        Interrupted = "run-interrupted",
-        Missed = "run-missed",
+impl Condition {
+    pub(crate) fn as_str(self) -> &'static str {
+        self.into()
     }
 }
 
-open_enum! {
-    /// Why something has happened.
-    pub(crate) enum Cause {
-        // Of a member's state.
-        Verdict = "verdict",
-        Goodbye = "goodbye",
-        Superseded = "superseded",
-        Convicted = "convicted",
-        Replaced = "replaced",
-        // Of the end of an app.
-        Exited = "exited",
-        Signalled = "signalled",
-        Detached = "detached",
-        Lost = "lost",
-        MemberDead = "member-dead",
-        MemberLeft = "member-left",
-        MemberReplaced = "member-replaced",
-        // Of a failure of an endpoint, or of work.
-        Starting = "starting",
-        CheckFailed = "check-failed",
-        ReportedFailing = "reported-failing",
-        HolderFailed = "holder-failed",
-        MemberUnreachable = "member-unreachable",
-        Stalled = "stalled",
-        // Of the end of a lease.
-        Moved = "moved",
-        NotRenewed = "not-renewed",
-        NotRead = "not-read",
-        Closed = "closed",
-        ReleaseTimeout = "release-timeout",
-        // Of a missed run, and of unowned shards.
-        PassedOver = "passed-over",
-        LockHeld = "lock-held",
-        NoWorker = "no-worker",
-        // Of the end of a condition.
-        Recovered = "recovered",
-        Dismissed = "dismissed",
-        Removed = "removed",
-        Retired = "retired",
-        Withdrawn = "withdrawn",
+/// What an operator has done to a lock.
+#[derive(AsRefStr, EnumString, IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Action {
+    #[default]
+    #[strum(serialize = "lock-paused")]
+    Paused,
+    #[strum(serialize = "lock-resumed")]
+    Resumed,
+    #[strum(serialize = "lock-moved")]
+    Moved,
+    #[strum(serialize = "lock-revoked")]
+    Revoked,
+}
+
+/// What an operator has done to the cluster.
+#[derive(AsRefStr, EnumString, IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Operation {
+    #[default]
+    KeyRotated,
+    MemberRemoved,
+    ClusterRecovered,
+}
+
+/// A step in the run of a cron job.
+#[derive(AsRefStr, EnumString, IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Run {
+    #[default]
+    #[strum(serialize = "run-started")]
+    Started,
+    #[strum(serialize = "run-exited")]
+    Exited,
+    #[strum(serialize = "run-interrupted")]
+    Interrupted,
+    #[strum(serialize = "run-missed")]
+    Missed,
+}
+
+/// Why something has happened.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, AsRefStr, EnumString)]
+#[strum(serialize_all = "kebab-case")]
+pub(crate) enum Cause {
+    // Of a member's state.
+    Verdict,
+    Goodbye,
+    Superseded,
+    Convicted,
+    Replaced,
+    // Of the end of an app.
+    Exited,
+    Signalled,
+    Detached,
+    Lost,
+    MemberDead,
+    MemberLeft,
+    MemberReplaced,
+    // Of a failure of an endpoint, or of work.
+    Starting,
+    CheckFailed,
+    ReportedFailing,
+    HolderFailed,
+    MemberUnreachable,
+    Stalled,
+    // Of the end of a lease.
+    Moved,
+    NotRenewed,
+    NotRead,
+    Closed,
+    ReleaseTimeout,
+    // Of a missed run, and of unowned shards.
+    PassedOver,
+    LockHeld,
+    NoWorker,
+    // Of the end of a condition.
+    Recovered,
+    Dismissed,
+    Removed,
+    Retired,
+    Withdrawn,
+    /// A value that this release does not interpret. Only `From<&str>` creates it.
+    #[strum(default, transparent)]
+    Other(Box<str>),
+}
+
+/// An app's health.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, AsRefStr, EnumString)]
+#[strum(serialize_all = "kebab-case")]
+pub(crate) enum Health {
+    Passing,
+    Warning,
+    Failing,
+    /// A value that this release does not interpret. Only `From<&str>` creates it.
+    #[strum(default, transparent)]
+    Other(Box<str>),
+}
+
+/// How the probes of a member have failed.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, AsRefStr, EnumString)]
+#[strum(serialize_all = "kebab-case")]
+pub(crate) enum Silence {
+    CutOff,
+    Refused,
+    Stalled,
+    Replaced,
+    /// A value that this release does not interpret. Only `From<&str>` creates it.
+    #[strum(default, transparent)]
+    Other(Box<str>),
+}
+
+impl From<&str> for Kind {
+    fn from(name: &str) -> Kind {
+        let plain = Kind::iter().find(|kind| kind.as_str() == name);
+        plain
+            .or_else(|| name.parse().ok().map(Kind::Condition))
+            .or_else(|| name.parse().ok().map(Kind::Action))
+            .or_else(|| name.parse().ok().map(Kind::Operation))
+            .or_else(|| name.parse().ok().map(Kind::Run))
+            .unwrap_or_else(|| Kind::Other(name.into()))
     }
 }
 
-open_enum! {
-    /// An app's health.
-    pub(crate) enum Health {
-        Passing = "passing",
-        Warning = "warning",
-        Failing = "failing",
-    }
+/// Stores and hashes enums by name, so that a new variant changes no record and no incident's ID.
+macro_rules! stored_by_name {
+    ($($name:ident),+) => {$(
+        impl $name {
+            pub(crate) fn as_str(&self) -> &str {
+                self.as_ref()
+            }
+        }
+
+        impl FixedHash for $name {
+            fn write_to(&self, hasher: &mut SipHasher13) {
+                self.as_str().write_to(hasher);
+            }
+        }
+
+        impl Serialize for $name {
+            fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+                to.serialize_str(self.as_str())
+            }
+        }
+
+        impl<'de> Deserialize<'de> for $name {
+            fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+                String::deserialize(from).map(|text| text.as_str().into())
+            }
+        }
+    )+};
 }
 
-open_enum! {
-    /// How the probes of a member have failed.
-    pub(crate) enum Silence {
-        CutOff = "cut-off",
-        Refused = "refused",
-        Stalled = "stalled",
-        Replaced = "replaced",
-    }
-}
+stored_by_name!(Kind, Cause, Health, Silence);
 
 /// What a type of record is about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -11,7 +11,6 @@ mod held;
 mod incidents;
 mod kinds;
 mod line;
-mod named_enum;
 mod record;
 mod sentence;
 mod store;

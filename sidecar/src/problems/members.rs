@@ -6,6 +6,7 @@
 use std::cmp::Reverse;
 
 use muster_client::shapes::OpenProblem;
+use strum::IntoStaticStr;
 
 use super::{MEMBERS, problem};
 use crate::history::{Millis, Sentence, duration, parse_time};
@@ -24,7 +25,8 @@ pub(crate) struct TroubledMember {
     pub(crate) is_rejoining: bool,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq, IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 enum Trouble {
     Dead,
     Unreachable,
@@ -34,12 +36,7 @@ enum Trouble {
 
 impl Trouble {
     fn as_str(self) -> &'static str {
-        match self {
-            Trouble::Dead => "dead",
-            Trouble::Unreachable => "unreachable",
-            Trouble::Rejoining => "rejoining",
-            Trouble::Degraded => "degraded",
-        }
+        self.into()
     }
 }
 

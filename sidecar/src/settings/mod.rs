@@ -37,6 +37,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use muster_swim::{Config, Name, Plaintext, Tags, limits};
+use strum::{EnumString, IntoStaticStr};
 use tracing::level_filters::LevelFilter;
 
 use crate::access::{Access, CONSUL_HTTP, Grant, Lists, Rights, Rules};
@@ -179,7 +180,8 @@ pub(crate) struct Advertise {
 }
 
 /// The format of log lines.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, EnumString, IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub(crate) enum LogFormat {
     /// `TIME LEVEL type key=value ...`
     Text,
@@ -220,19 +222,9 @@ fn host_of(seed: &str) -> &str {
 }
 
 impl LogFormat {
-    /// Looks up a format by name.
-    pub(crate) fn named(word: &str) -> Option<LogFormat> {
-        [LogFormat::Text, LogFormat::Json]
-            .into_iter()
-            .find(|format| format.as_str() == word)
-    }
-
     /// The format's name.
     pub(crate) fn as_str(self) -> &'static str {
-        match self {
-            LogFormat::Text => "text",
-            LogFormat::Json => "json",
-        }
+        self.into()
     }
 }
 

@@ -1,6 +1,7 @@
 //! Presets: the values that the protocol settings start from.
 
 use muster_swim::Config;
+use strum::IntoStaticStr;
 
 use super::layer::Layer;
 
@@ -8,7 +9,8 @@ use super::layer::Layer;
 ///
 /// An agent accepts `Lan`, `Wan`, `Local` and `Fast`. The others reproduce the SWIM and Lifeguard
 /// papers, and only the simulator accepts them.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 #[non_exhaustive]
 pub enum Preset {
     /// [`Config::lan`].
@@ -71,18 +73,7 @@ impl Preset {
 
     /// The preset's name.
     pub(crate) fn as_str(self) -> &'static str {
-        match self {
-            Preset::Lan => "lan",
-            Preset::Wan => "wan",
-            Preset::Local => "local",
-            Preset::Fast => "fast",
-            Preset::Swim => "swim",
-            Preset::LhaProbe => "lha-probe",
-            Preset::LhaSuspicion => "lha-suspicion",
-            Preset::BuddySystem => "buddy-system",
-            Preset::Lifeguard => "lifeguard",
-            Preset::LifeguardTuned => "lifeguard-tuned",
-        }
+        self.into()
     }
 
     /// The preset's values.

@@ -1,8 +1,11 @@
 //! What the agent's supervisor does when the agent exits.
 
+use strum::{EnumString, IntoStaticStr};
+
 /// When the supervisor restarts the agent. The agent needs to know, so that no restart undoes
 /// `muster leave`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, EnumString, IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub(crate) enum RestartPolicy {
     /// Unless the exit status is 0, which is therefore kept for `muster leave`.
     OnFailure,
@@ -11,15 +14,7 @@ pub(crate) enum RestartPolicy {
 }
 
 impl RestartPolicy {
-    pub(super) fn parse(text: &str) -> Option<RestartPolicy> {
-        let all = [RestartPolicy::OnFailure, RestartPolicy::Always];
-        all.into_iter().find(|policy| policy.as_str() == text)
-    }
-
     pub(super) fn as_str(self) -> &'static str {
-        match self {
-            RestartPolicy::OnFailure => "on-failure",
-            RestartPolicy::Always => "always",
-        }
+        self.into()
     }
 }

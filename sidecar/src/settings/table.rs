@@ -494,12 +494,7 @@ pub(crate) static TABLE: &[Setting] = &[
         value_name: "POLICY",
         form: Form::Text,
         allowed: Allowed::Words("on-failure or always"),
-        take: |s, text| {
-            put(
-                &mut s.restart_policy,
-                super::RestartPolicy::parse(text).map(Some),
-            )
-        },
+        take: |s, text| put(&mut s.restart_policy, text.parse().ok().map(Some)),
         show: |_| "none".to_owned(),
     },
     Setting {
@@ -544,7 +539,7 @@ pub(crate) static TABLE: &[Setting] = &[
         value_name: "FORMAT",
         form: Form::Text,
         allowed: Allowed::Words("text or json"),
-        take: |s, text| put(&mut s.log_format, LogFormat::named(text)),
+        take: |s, text| put(&mut s.log_format, text.parse::<LogFormat>().ok()),
         show: |s| s.log_format.as_str().to_owned(),
     },
     Setting {

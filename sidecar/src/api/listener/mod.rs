@@ -19,6 +19,7 @@ use std::rc::Rc;
 use hyper::http::request::Parts;
 use hyper::{Method, StatusCode};
 use smol::io::{AsyncRead, AsyncWrite};
+use strum::{EnumIter, IntoStaticStr};
 
 use self::slots::{Client, Pressure, Slots};
 use self::tcp::HttpListener;
@@ -61,7 +62,8 @@ impl ReadCheck {
     }
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, EnumIter, IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub(crate) enum ListenerName {
     Socket,
     Http,
@@ -135,19 +137,9 @@ impl Acceptor for HttpListener {
 }
 
 impl ListenerName {
-    pub(crate) const ALL: [ListenerName; 3] = [
-        ListenerName::Socket,
-        ListenerName::Http,
-        ListenerName::Monitoring,
-    ];
-
     /// The name in metrics and logs.
     pub(crate) fn as_str(self) -> &'static str {
-        match self {
-            ListenerName::Socket => "socket",
-            ListenerName::Http => "http",
-            ListenerName::Monitoring => "monitoring",
-        }
+        self.into()
     }
 }
 

@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 
 use muster_swim::limits::LOCKS_WANTED;
 use smol::lock::{Semaphore, SemaphoreGuardArc};
+use strum::{IntoStaticStr, VariantArray};
 
 /// The reserve is this fraction of a limit, and comes on top of it. Half of it is only for users
 /// with few connections, because one user may have many processes.
@@ -35,7 +36,8 @@ const CROWDED_TIMEOUT: Duration = Duration::from_millis(250);
 const SILENT_CLIENTS: usize = 16;
 
 /// What a connection is used for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, IntoStaticStr, VariantArray)]
+#[strum(serialize_all = "kebab-case")]
 pub(crate) enum Usage {
     /// It has no request in progress.
     Idle,
@@ -53,7 +55,7 @@ pub(crate) enum Usage {
 
 /// A value for each usage.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct PerUsage<T>([T; Usage::ALL.len()]);
+pub(crate) struct PerUsage<T>([T; Usage::VARIANTS.len()]);
 
 /// Whom a connection is attributed to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -116,25 +118,9 @@ impl Client {
 }
 
 impl Usage {
-    const ALL: [Usage; 6] = [
-        Usage::Idle,
-        Usage::Read,
-        Usage::Watch,
-        Usage::Session,
-        Usage::App,
-        Usage::Admin,
-    ];
-
     /// The name in logs and in the IDs of problems.
     pub(crate) fn as_str(self) -> &'static str {
-        match self {
-            Usage::Idle => "idle",
-            Usage::Read => "read",
-            Usage::Watch => "watch",
-            Usage::Session => "session",
-            Usage::App => "app",
-            Usage::Admin => "admin",
-        }
+        self.into()
     }
 
     /// A plural noun for messages.
@@ -153,8 +139,8 @@ impl Usage {
 impl PerUsage<usize> {
     /// The socket's limits in a process that may open this many files.
     pub(crate) fn limits(files: usize) -> Self {
-        PerUsage(Usage::ALL.map(|usage| {
-            let (most, divisor) = match usage {
+        PerUsage(std::array::from_fn(|index| {
+            let (most, divisor) = match Usage::VARIANTS[index] {
                 Usage::Idle | Usage::App => (512, 16),
                 Usage::Read => (256, 16),
                 Usage::Watch => (1024, 8),
@@ -204,9 +190,9 @@ impl Slots {
     }
 
     pub(crate) fn pressures(&self) -> impl Iterator<Item = Pressure> {
-        Usage::ALL
-            .into_iter()
-            .filter_map(|usage| self.pressure(usage))
+        Usage::VARIANTS
+            .iter()
+            .filter_map(|usage| self.pressure(*usage))
     }
 
     fn pressure(&self, usage: Usage) -> Option<Pressure> {

@@ -7,6 +7,7 @@ use std::time::{Duration, SystemTime};
 use muster_client::shapes::OpenProblem;
 use muster_client::shapes::{ENDPOINT_EVENT_TYPES, SHARD_EVENT_TYPES};
 use muster_swim::{Agreement, App, LinkState, MemberInfo, Node, ShardStats, Stats, Time};
+use strum::IntoEnumIterator;
 
 use super::process;
 use crate::agent::StoreMetrics;
@@ -82,7 +83,8 @@ impl Snapshot {
         let kinds = EVENT_TYPES.into_iter().filter(|kind| *kind != RESET);
         let kinds = kinds.chain(SHARD_EVENT_TYPES).chain(ENDPOINT_EVENT_TYPES);
         let events = kinds.map(|kind| (kind, log.published(kind))).collect();
-        let listeners = ListenerName::ALL.map(|name| (name, shared.listeners.traffic(name).into()));
+        let listeners =
+            ListenerName::iter().map(|name| (name, shared.listeners.traffic(name).into()));
         let not_alive: Vec<_> = shared
             .handle
             .read(|node| node.members_not_alive().collect());
@@ -101,7 +103,7 @@ impl Snapshot {
             kept_events,
             kept_event_bytes,
             subscribers: log.readers(),
-            listeners: listeners.into(),
+            listeners: listeners.collect(),
             store: shared.info.store.clone(),
             problems: problems.problems,
             catalog: Arc::clone(shared.features.services.catalog()),

@@ -141,7 +141,7 @@ impl Handler {
                 .filter(|_| has_key)
                 .ok_or(error)?;
             let member = if target.starts_with('@') { "" } else { target };
-            Result::Ok(CallBody::single(ready(Some(unchecked_key(member, why)))))
+            Ok::<_, ApiError>(CallBody::single(ready(Some(unchecked_key(member, why)))))
         })?;
         let mut response = lines(ResponseBody::Call(Box::new(body)));
         // A wrong clock may have expired the call. If it can still start, its outcome matters more

@@ -65,8 +65,8 @@ impl Handler {
             let known = self.handle.read(view);
             ApiError::advising(Kind::ViewNotReached, |advice| {
                 format!(
-                    "view {at_least} did not arrive within {waited}; this member knows view {known}. \
-                     Retry, query another member, or raise {}",
+                    "view {at_least} did not arrive within {waited}; this member knows view \
+                     {known}. Retry, query another member, or raise {}",
                     advice.timeout
                 )
             })

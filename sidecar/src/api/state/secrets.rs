@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use base64ct::{Base64UrlUnpadded, Encoding};
 use serde::{Deserialize, Serialize};
+use strum::IntoStaticStr;
 
 use crate::agent::resume_key::{ResumeKey, SIGNATURE_BYTES};
 
@@ -30,7 +31,8 @@ pub(crate) struct Secrets {
 }
 
 /// What kind of lease a secret is for.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub(crate) enum LeaseKind {
     Lock,
     Worker,
@@ -56,10 +58,7 @@ struct Terms {
 
 impl LeaseKind {
     pub(crate) fn as_str(self) -> &'static str {
-        match self {
-            LeaseKind::Lock => "lock",
-            LeaseKind::Worker => "worker",
-        }
+        self.into()
     }
 }
 

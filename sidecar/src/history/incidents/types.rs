@@ -1,59 +1,85 @@
 //! The types of incidents.
 
-use crate::history::named_enum::closed_enum;
+use strum::IntoStaticStr;
+
 use crate::history::{Action, Condition, Operation};
 
-closed_enum! {
-    /// The type of an incident.
-    pub(super) enum Type {
-        Joined = "joined",
-        Tags = "tags",
-        AgentStarted = "agent-started",
-        Coordinator = "coordinator",
-        QuorumLost = "quorum-lost",
-        SelfRemoved = "self-removed",
-        AppUp = "app-up",
-        AppDown = "app-down",
-        AppHealth = "app-health",
-        CrashLoop = "crash-loop",
-        LockHeld = "lock-held",
-        LockFree = "lock-free",
-        LockFailed = "lock-failed",
-        LockLost = "lock-lost",
-        ShardOwned = "shard-owned",
-        ShardFree = "shard-free",
-        ShardFailed = "shard-failed",
-        ShardLost = "shard-lost",
-        Run = "run",
-        RunInterrupted = "run-interrupted",
-        RunMissed = "run-missed",
-    }
-    includes Absence, Condition, Action, Operation
+/// The type of an incident.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
+pub(super) enum Type {
+    Joined,
+    Tags,
+    AgentStarted,
+    Coordinator,
+    QuorumLost,
+    SelfRemoved,
+    AppUp,
+    AppDown,
+    AppHealth,
+    CrashLoop,
+    LockHeld,
+    LockFree,
+    LockFailed,
+    LockLost,
+    ShardOwned,
+    ShardFree,
+    ShardFailed,
+    ShardLost,
+    Run,
+    RunInterrupted,
+    RunMissed,
+    #[strum(transparent)]
+    Absence(Absence),
+    #[strum(transparent)]
+    Condition(Condition),
+    #[strum(transparent)]
+    Action(Action),
+    #[strum(transparent)]
+    Operation(Operation),
 }
 
-closed_enum! {
-    /// The outcome of a period in which a member was not alive.
-    pub(super) enum Absence {
-        Suspect = "suspect",
-        Unreachable = "unreachable",
-        Recovered = "recovered",
-        Outage = "outage",
-        Degraded = "degraded",
-        Dead = "dead",
-        Removed = "removed",
-        Restarted = "restarted",
-        Left = "left",
+impl Type {
+    pub(super) fn as_str(self) -> &'static str {
+        self.into()
     }
 }
 
-closed_enum! {
-    /// The `kind` of an incident in the API.
-    pub(super) enum Area {
-        Failures = "failures",
-        Members = "members",
-        Coordinator = "coordinator",
-        Locks = "locks",
-        Shards = "shards",
-        Apps = "apps",
+/// The outcome of a period in which a member was not alive.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
+pub(super) enum Absence {
+    Suspect,
+    Unreachable,
+    Recovered,
+    Outage,
+    Degraded,
+    Dead,
+    Removed,
+    Restarted,
+    Left,
+}
+
+impl Absence {
+    pub(super) fn as_str(self) -> &'static str {
+        self.into()
+    }
+}
+
+/// The `kind` of an incident in the API.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
+pub(super) enum Area {
+    Failures,
+    Members,
+    Coordinator,
+    Locks,
+    Shards,
+    Apps,
+}
+
+impl Area {
+    pub(super) fn as_str(self) -> &'static str {
+        self.into()
     }
 }

@@ -23,6 +23,22 @@ fn unknown_types_and_fields_survive_a_shift_and_a_fold() {
 }
 
 #[test]
+fn every_form_of_a_type_keeps_its_name() {
+    use crate::history::{Action, Condition, Kind, Operation, kinds::Run};
+    for (name, kind) in [
+        ("member-up", Kind::MemberUp),
+        ("service-down", Kind::Condition(Condition::ServiceDown)),
+        ("lock-vacant", Kind::Condition(Condition::LockVacant)),
+        ("lock-moved", Kind::Action(Action::Moved)),
+        ("member-removed", Kind::Operation(Operation::MemberRemoved)),
+        ("run-missed", Kind::Run(Run::Missed)),
+        ("condition", Kind::Other("condition".into())),
+    ] {
+        assert_eq!((kind.as_str(), &Kind::from(name)), (name, &kind));
+    }
+}
+
+#[test]
 fn the_causes_of_the_core_are_recognized() {
     for (name, cause) in [
         (LostCause::NotRenewed.as_str(), Cause::NotRenewed),
