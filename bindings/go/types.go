@@ -759,6 +759,8 @@ type PastShard struct {
 
 // Problem: An error (RFC 9457).
 type Problem struct {
+	// The same text with commands and flags in place of routes and parameters, if it names any.
+	CliDetail string `json:"cli_detail,omitempty"`
 	// The cause of this occurrence, and what to do about it.
 	Detail string `json:"detail"`
 	// The path of the request.
@@ -1046,7 +1048,7 @@ type Status struct {
 	Epoch uint64 `json:"epoch"`
 	// How many more voters may fail before the quorum is lost. A voter that is suspected or
 	// stopped, or whose votes do not arrive, counts as failed.
-	FaultTolerance uint64 `json:"fault_tolerance,omitempty"`
+	FaultTolerance uint64 `json:"fault_tolerance"`
 	// The local health score, from 0 (healthy) to 8. A member with a higher score is slower to
 	// suspect others.
 	Health int `json:"health"`
@@ -1066,7 +1068,7 @@ type Status struct {
 	// none.
 	KeysKeptFor []string `json:"keys_kept_for,omitempty"`
 	// The `lease` setting: the longest lease of the coordinator, in milliseconds.
-	LeaseMs uint64 `json:"lease_ms,omitempty"`
+	LeaseMs uint64 `json:"lease_ms"`
 	// The phase of the agent's lifecycle: `joining`, `member`, `leaving`, `left` or `removed`.
 	Lifecycle string `json:"lifecycle"`
 	// The cluster's ID: 16 hexadecimal digits chosen when it formed, followed by the number of
@@ -1074,7 +1076,7 @@ type Status struct {
 	Lineage string `json:"lineage"`
 	// The longest lease of a lock or shard that may be outstanding, in milliseconds. A recovery
 	// waits this long before it grants one.
-	LongestLeaseMs uint64 `json:"longest_lease_ms,omitempty"`
+	LongestLeaseMs uint64 `json:"longest_lease_ms"`
 	// The number of members in each state. Every state is present.
 	Members Counts `json:"members"`
 	// Whether a write to the data directory failed. This is a disk problem, not a RAM problem. The
@@ -1083,7 +1085,7 @@ type Status struct {
 	// The name of the agent's member.
 	Name string `json:"name"`
 	// The longest silence of a host that has no lasting effect, in milliseconds.
-	OutageToleranceMs uint64 `json:"outage_tolerance_ms,omitempty"`
+	OutageToleranceMs uint64 `json:"outage_tolerance_ms"`
 	// The agent's process ID, in its own PID namespace.
 	PID uint64 `json:"pid"`
 	// The highest protocol version that the agent supports.
@@ -1102,7 +1104,7 @@ type Status struct {
 	// The seeds through which the agent joins.
 	Seeds []Seed `json:"seeds"`
 	// The open requests of local programs for locks, shards, apps and inboxes.
-	Sessions uint64 `json:"sessions,omitempty"`
+	Sessions uint64 `json:"sessions"`
 	// How long a write to the data directory takes, in milliseconds: the pending one so far, or the
 	// last one if it ended within a minute. Absent unless that is over 400 ms.
 	SlowSaveMs uint64 `json:"slow_save_ms,omitempty"`

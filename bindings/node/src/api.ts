@@ -1335,6 +1335,8 @@ export interface Problem {
   status: number;
   /** The cause of this occurrence, and what to do about it. */
   detail: string;
+  /** The same text with commands and flags in place of routes and parameters, if it names any. */
+  cli_detail?: string;
   /** The path of the request. */
   instance?: string;
   /**
@@ -1793,6 +1795,22 @@ export interface Status {
   seeds: Array<Seed>;
   /** Counters since the agent started. They never decrease. */
   stats: Stats;
+  /**
+   * How many more voters may fail before the quorum is lost. A voter that is suspected or stopped,
+   * or whose votes do not arrive, counts as failed.
+   */
+  fault_tolerance: number;
+  /** The longest silence of a host that has no lasting effect, in milliseconds. */
+  outage_tolerance_ms: number;
+  /** The `lease` setting: the longest lease of the coordinator, in milliseconds. */
+  lease_ms: number;
+  /**
+   * The longest lease of a lock or shard that may be outstanding, in milliseconds. A recovery waits
+   * this long before it grants one.
+   */
+  longest_lease_ms: number;
+  /** The open requests of local programs for locks, shards, apps and inboxes. */
+  sessions: number;
   /** The class of access of the client that sent `GET /v1/status`: `read`, `app` or `admin`. */
   access?: string;
   /** Present and true while this member hears the others, but none of them reaches it at `addr`. */
@@ -1814,26 +1832,12 @@ export interface Status {
   draining?: boolean;
   /** Present and true while this member's locks are moved away by `muster drain --locks`. */
   draining_locks?: boolean;
-  /**
-   * How many more voters may fail before the quorum is lost. A voter that is suspected or stopped,
-   * or whose votes do not arrive, counts as failed.
-   */
-  fault_tolerance?: number;
   /** The address of the read-only TCP listener and the web page, if there is one. */
   http?: string;
   /**
    * The absent members for which this agent keeps a removed key, sorted. Absent if there are none.
    */
   keys_kept_for?: Array<string>;
-  /** The `lease` setting: the longest lease of the coordinator, in milliseconds. */
-  lease_ms?: number;
-  /**
-   * The longest lease of a lock or shard that may be outstanding, in milliseconds. A recovery waits
-   * this long before it grants one.
-   */
-  longest_lease_ms?: number;
-  /** The longest silence of a host that has no lasting effect, in milliseconds. */
-  outage_tolerance_ms?: number;
   /** Present and true if `read_users` or `read_groups` limits read access to the socket. */
   read_restricted?: boolean;
   /**
@@ -1841,8 +1845,6 @@ export interface Status {
    * are still listed as `dead`, but are not expected back. Absent if there are none.
    */
   removed?: Array<string>;
-  /** The open requests of local programs for locks, shards, apps and inboxes. */
-  sessions?: number;
   /**
    * How long a write to the data directory takes, in milliseconds: the pending one so far, or the
    * last one if it ended within a minute. Absent unless that is over 400 ms.
