@@ -213,14 +213,6 @@ CASES = {
             [fault("stop", 0.2, "h2", began=6)],
             [fault("stop", 0.2, "h3", began=6)],
         ),
-        *(
-            (
-                [fault("loss", 5, "h1", percent=30, is_mixed=True)],
-                [account(incident("degraded", 11, 21, "h2", accusers=["h1"]))],
-                [account(incident(kind, 11, 21, "h2", accusers=accusers))],
-            )
-            for kind, accusers in [("degraded", ["h1", "h3"]), ("degraded", []), ("dead", ["h1"])]
-        ),
         (
             [account(incident("degraded", 11, 21, "h2", accusers=["h1"]))],
             [fault("loss", 5, "h2", percent=30)],

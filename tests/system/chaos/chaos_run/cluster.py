@@ -28,8 +28,6 @@ class Cluster:
         self.machines: list[Machine] = []
         # The victims of the faults that are in progress.
         self.impaired: list[Machine] = []
-        # Whether the cluster may run at the version of the previous release.
-        self.is_mixed = deployment.is_earlier
         # Whether a step has registered services through Consul's API.
         self.has_registrations = False
         self.numbers = itertools.count(1)

@@ -85,10 +85,8 @@ class Machine:
         return self.port if self.settings.has_services else 0
 
     def write_settings(self) -> Path:
-        is_earlier = self.binary != self.deployment.binary
-        is_ephemeral = self.settings.is_ephemeral and not is_earlier
-        self.record("settings", timing=self.settings.timing, is_earlier=is_earlier, is_ephemeral=is_ephemeral)
-        return self.host.write("muster.toml", self.settings.toml(is_earlier))
+        self.record("settings", timing=self.settings.timing, is_ephemeral=self.settings.is_ephemeral)
+        return self.host.write("muster.toml", self.settings.toml())
 
     def start_agent(self, has_seeds: bool = True) -> None:
         flags = [f"--name={self.settings.name}", f"--config={self.write_settings()}", f"--bind={self.host.address}"]
@@ -192,11 +190,6 @@ class Machine:
             status: dict[str, Any] = Server(self.agent.socket, timeout=2).get("/v1/status")
             return status
         return {}
-
-    def has_suspended_voting(self) -> bool:
-        """Only the previous release needs a restart for that."""
-        log = self.host.log("agent").read_text().rpartition("agent-started")[2]
-        return self.binary != self.deployment.binary and "voting-suspended" in log
 
     def is_ready(self) -> bool:
         """The check between two hosts of a rolling restart."""

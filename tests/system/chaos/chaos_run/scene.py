@@ -62,7 +62,7 @@ class Scene:
         coordinator, voters = cluster.roles()
         candidates = names(machine for machine in cluster.machines if machine.settings.is_candidate)
         details |= {"coordinator": coordinator, "voters": voters, "candidates": candidates}
-        details |= {"members": names(cluster.machines), "is_mixed": cluster.is_mixed, "began": time.monotonic()}
+        details |= {"members": names(cluster.machines), "began": time.monotonic()}
         cluster.impaired = impaired + victims
         self.ongoing.append((kind, victims))
         self.last_disturbed = time.monotonic()

@@ -83,7 +83,6 @@ def attempt(scene: Scene, name: str, plan: Plan) -> bool:
     if step.is_background and foreground and scene.dice.random() < 0.7 and (victims := choose(scene)):
         scene.meanwhile = lambda: overlap(scene, foreground, plan)
         perform(scene, name, victims)
-        restart_suspended(scene, victims)
     elif victims := step.choose(scene):
         perform_with_interruption(scene, name, victims, plan)
     else:
@@ -151,13 +150,6 @@ def restart_readmitted(scene: Scene) -> None:
     if readmitted := list(filter(has_record, scene.cluster.machines)):
         perform(scene, "rolling-restart", readmitted)
         scene.await_steady()
-
-
-def restart_suspended(scene: Scene, victims: Victims) -> None:
-    """An agent of 0.6 that was away while all voters changed asks for a restart before it votes again."""
-    eventually(lambda: not scene.cluster.defect_of_members(), lambda: str(scene.cluster.defect()), RECOVERY, 0.2)
-    if suspended := [victim for victim in victims if victim.has_suspended_voting()]:
-        perform(scene, "rolling-restart", suspended)
 
 
 def await_progress(scene: Scene) -> None:

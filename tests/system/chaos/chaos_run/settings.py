@@ -37,9 +37,9 @@ class Settings:
     # Whether a death retires it. It returns all the same, like a host that was only cut off.
     is_ephemeral: bool
 
-    def toml(self, is_earlier: bool) -> str:
+    def toml(self) -> str:
         lines = [f'preset = "{self.preset}"', f"non_voting = {json.dumps(self.non_voting)}"]
-        if self.is_ephemeral and not is_earlier:
+        if self.is_ephemeral:
             lines.append("ephemeral = true")
         if self.timing != PRESETS[self.preset]:
             lines += [f'{name} = "{round(1000 * value)}ms"' for name, value in self.timing._asdict().items()]

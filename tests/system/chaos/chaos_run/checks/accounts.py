@@ -149,9 +149,6 @@ def causes_of_absence(incident: Entry, host: str, period: Period) -> list[Distur
     kinds = next((kinds for phrase, kinds in PHRASES.items() if phrase in summary), None)
     current = [one for one in period.faults if one.first - SLACK <= start <= one.steady]
     causes = [one for one in current if host in one.affected()]
-    if incident["type"] == "degraded" and (accusers := incident.get("accusers")):
-        # Release 0.6 marks a member that some cannot reach, although the fault may be at their end of the path.
-        causes += [one for one in current if one.facts.get("is_mixed") and one.affected(NETWORK).issuperset(accusers)]
     # docs/design.md, "Watching": an address that accepts connections and does not answer is stalled.
     reused = [one for one in causes if "(agent stalled)" in summary and one.facts.get("is_reused")]
     unlinked = [one for one in causes if "(host cut off)" in summary and kills_before_links(one, host, period)]

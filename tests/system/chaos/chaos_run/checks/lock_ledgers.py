@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from ..history import Entry, having
 from .base import Violation, is_void, windows
-from .disturbances import ABRUPT, COPIES, SILENT, disturbances
+from .disturbances import ABRUPT, COPIES, disturbances
 
 
 def confirmations(history: list[Entry]) -> list[Entry]:
@@ -42,14 +42,12 @@ def check_fencing(history: list[Entry]) -> Iterator[Violation]:
 def check_losses(history: list[Entry]) -> Iterator[Violation]:
     """It is lost only if the writer and all members with a copy may have crashed since the last write."""
     faults, disturbed, since = windows(history), disturbances(history), None
-    # The previous release loses it in graceful stops too.
-    losing = SILENT if any(one.get("is_earlier") for one in having("settings", history)) else ABRUPT
     for one in having("lock-ledger", history):
         if one["outcome"] == "written":
             since = one["began"]
         elif one["outcome"] == "lost" and since is not None:
             causes = [each for each in disturbed if each.first <= one["t"] and since <= each.horizon]
-            hosts = {host for each in causes if each.kind in losing for host in each.hosts}
-            is_explained = len(hosts) >= COPIES or any(each.may_lose_ledgers and each.affected(losing) for each in causes)
+            hosts = {host for each in causes if each.kind in ABRUPT for host in each.hosts}
+            is_explained = len(hosts) >= COPIES or any(each.may_lose_ledgers and each.affected(ABRUPT) for each in causes)
             if not is_explained and not is_void("copies", faults, since, one["t"]):
                 yield Violation(one["t"], "a lock's ledger survives", f"{one['host']} found it lost")

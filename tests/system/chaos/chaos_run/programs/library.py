@@ -26,7 +26,7 @@ history, me, socket, port, endpoint, *selected = sys.argv[1:]
 record, numbers = Recorder(Path(history), me), itertools.count()
 sabotage = Sabotage(Path(history), me)
 callees = [me]
-# The ports that are listed according to the events of endpoints. An agent of 0.6 has no such events.
+# The ports that are listed according to the events of endpoints. It is empty until the first list.
 followed: list[set[int]] = []
 
 
@@ -192,7 +192,7 @@ def follow_endpoints(client: muster.Client) -> None:
         for event in events:
             if isinstance(event, muster.Reset):
                 stream, ports = unique(), {run.endpoint.port for run in event.endpoints if run.listed}
-                followed[:] = [ports] if "endpoints" in event.raw else []
+                followed[:] = [ports]
             elif isinstance(event, muster.EndpointEvent):
                 port = event.endpoint.port
                 record("endpoint", stream=stream, type=event.type, port=port, cause=event.cause)

@@ -101,8 +101,8 @@ def restart_after_orders(number: int) -> Action:
 
 
 def all_agents(scene: Scene) -> Victims:
-    """Requires two hosts, and none of release 0.6, which can have two holders after a revocation."""
-    return everyone(scene) if len(scene.cluster.machines) > 1 and not scene.cluster.is_mixed else []
+    """Requires two hosts."""
+    return everyone(scene) if len(scene.cluster.machines) > 1 else []
 
 
 def coordinator(scene: Scene) -> Victims:

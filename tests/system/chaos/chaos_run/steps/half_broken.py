@@ -107,8 +107,8 @@ def power_off_after_agent(scene: Scene, victims: Victims) -> None:
 
 
 def one_of_three_or_more(scene: Scene) -> Victims:
-    """Requires a quorum without the victim, and that no agent has the previous release."""
-    return minority(scene)[:1] if len(scene.cluster.machines) >= 3 and not scene.cluster.is_mixed else []
+    """Requires a quorum without the victim."""
+    return minority(scene)[:1] if len(scene.cluster.machines) >= 3 else []
 
 
 def settle(scene: Scene) -> None:

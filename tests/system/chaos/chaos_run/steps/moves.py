@@ -9,7 +9,7 @@ from testbed.wait import eventually
 from ..history import host_of
 from ..machine import Machine
 from ..scene import RECOVERY, Scene, Victims
-from .step import Step, everyone
+from .step import Step, everyone, the_leader
 
 MOVE_TIMEOUT = 3
 
@@ -109,14 +109,8 @@ def revoke(scene: Scene, victims: Victims) -> None:
     scene.unfinished.callback(eventually, has_stopped, f"the revoked leader on {holder.name} to stop", RECOVERY, 0.1)
 
 
-def revocable_leader(scene: Scene) -> Victims:
-    """Release 0.6 releases a lock too early if it is revoked while its agent restarts."""
-    leader, cluster = scene.leader(), scene.cluster
-    return [leader] if leader and (cluster.deployment.is_earlier or not cluster.is_mixed) else []
-
-
 STEPS = {
     "drain": Step(drain, usually_the_leader),
     "move": Step(move, leader_and_standby),
-    "revoke": Step(revoke, revocable_leader),
+    "revoke": Step(revoke, the_leader),
 }

@@ -14,7 +14,7 @@ from ..history import CANDIDATE_LOCKS
 from ..machine import RESOURCES
 from ..scene import RECOVERY, Scene, Victims
 from ..settings import MOST_MEMBERS
-from .step import Action, Step, minority, up_to
+from .step import Action, Step, minority, up_to, the_leader
 
 # The longest delay of a failover when every candidate has failed recently.
 BACKOFF = 120
@@ -97,10 +97,6 @@ def crash_leader(scene: Scene, victims: Victims) -> None:
     with scene.disturbing("crash", victims, has_failed=True, is_wrapper=is_wrapper):
         os.kill(parent_of(parent_of(command)) if is_wrapper else command, signal.SIGKILL)
         scene.hold(1)
-
-
-def the_leader(scene: Scene) -> Victims:
-    return [leader] if (leader := scene.leader()) else []
 
 
 def power_cycle(wipes: bool) -> Action:

@@ -112,7 +112,6 @@ def downgrade(scene: Scene, victims: Victims) -> None:
 
     def down() -> None:
         assert deployment.earlier
-        scene.cluster.is_mixed = True
         scene.insist(operator, "downgrade")
         install(scene, victims, deployment.earlier)
 
@@ -120,7 +119,6 @@ def downgrade(scene: Scene, victims: Victims) -> None:
         install(scene, victims, deployment.binary)
         if all(machine.binary == deployment.binary for machine in scene.cluster.machines):
             await_newest_version(scene, operator)
-            scene.cluster.is_mixed = False
 
     for change in (up, down) if deployment.is_earlier else (down, up):
         change()

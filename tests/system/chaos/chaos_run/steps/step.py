@@ -54,3 +54,7 @@ def minority(scene: Scene) -> Victims:
         if len(victims) < count and scene.cluster.has_quorum_without([*victims, machine]):
             victims.append(machine)
     return victims
+
+
+def the_leader(scene: Scene) -> Victims:
+    return [leader] if (leader := scene.leader()) else []
