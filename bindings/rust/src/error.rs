@@ -296,16 +296,17 @@ impl Error {
             *agent = version;
             return self;
         }
-        match self {
-            Error::Refused(problem) if version.as_deref().is_some_and(is_unsupported) => {
-                Error::OtherVersion {
-                    socket: socket.to_owned(),
-                    agent: version,
-                    reason: refused(&problem),
-                    problem: Some(problem),
-                }
-            }
-            other => other,
+        if !version.as_deref().is_some_and(is_unsupported) {
+            return self;
+        }
+        let Error::Refused(problem) = self else {
+            return self;
+        };
+        Error::OtherVersion {
+            socket: socket.to_owned(),
+            agent: version,
+            reason: refused(&problem),
+            problem: Some(problem),
         }
     }
 }

@@ -179,12 +179,8 @@ groups:
           description: "Run `muster problems`, and dismiss the problems of retired services."
           manual: docs/history.md#open-problems
 
-      # In this rule and the next, the part after `or` is for a coordinator before release 0.5, which has no muster_problems.
       - alert: MusterShardsUnowned
-        expr: >-
-          max by (job, group) (muster_shards_unowned) > 0
-          or max by (job, group) (muster_shard_group_shards{state="unowned"} unless on (job, instance) muster_problems) > 0
-          unless on (job, group) muster_shard_group_stopped == 1
+        expr: max by (job, group) (muster_shards_unowned) > 0
         for: 1m
         labels: { severity: warning }
         annotations:
@@ -193,11 +189,7 @@ groups:
           manual: docs/monitoring.md#alerts
 
       - alert: MusterShardsFailing
-        expr: >-
-          max by (job, group) (muster_shards_failing) > 0
-          or max by (job, group) (muster_shard_group_failing_shards unless on (job, instance) muster_problems) > 0
-          and sum by (job, group) (increase(muster_shard_failures_total[2m])) > 0
-          unless on (job, group) muster_shard_group_stopped == 1
+        expr: max by (job, group) (muster_shards_failing) > 0
         for: 3m
         labels: { severity: warning }
         annotations:

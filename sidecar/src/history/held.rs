@@ -92,13 +92,6 @@ impl HeldLeases {
         Some(self.inherited.swap_remove(at))
     }
 
-    /// The same for the worker that had this shard. Release 0.6 generates other names for workers.
-    pub(crate) fn resume_shard(&mut self, group: &str, shard: u32) -> Option<Lease> {
-        let is_it = |lease: &Lease| lease.name == group && lease.shards.contains(&shard);
-        let at = self.inherited.iter().position(is_it)?;
-        Some(self.inherited.swap_remove(at))
-    }
-
     /// Removes the inherited leases that can no longer be resumed.
     pub(crate) fn take_expired(&mut self, now: Millis) -> Vec<Lease> {
         let has_expired =

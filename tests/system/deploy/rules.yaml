@@ -106,36 +106,20 @@ tests:
   - name: shards raise an alert only if they stay unowned, also across a change of coordinator
     interval: 15s
     input_series:
-      - { series: 'muster_shard_group_shards{job="muster", instance="a", group="stuck", state="unowned"}', values: "4x2 stale" }
-      - { series: 'muster_shard_group_shards{job="muster", instance="b", group="stuck", state="unowned"}', values: "_x3 4x3" }
-      - { series: 'muster_shard_group_shards{job="muster", instance="a", group="brief", state="unowned"}', values: "0x3 4x2" }
-      - { series: 'muster_shard_group_shards{job="muster", instance="a", group="deploy", state="reserved"}', values: "4x6" }
+      - { series: 'muster_shards_unowned{job="muster", instance="a", group="stuck"}', values: "4x2 stale" }
+      - { series: 'muster_shards_unowned{job="muster", instance="b", group="stuck"}', values: "_x3 4x3" }
+      - { series: 'muster_shards_unowned{job="muster", instance="a", group="brief"}', values: "_x4 4x2" }
     promql_expr_test:
       - expr: count by (alertname, group) (ALERTS{alertstate="firing"})
         eval_time: 1m30s
         exp_samples:
           - { labels: '{alertname="MusterShardsUnowned", group="stuck"}', value: 1 }
 
-  - name: shards of a group that was stopped or drained raise no alert
+  - name: failing shards raise an alert only if the failures go on
     interval: 15s
     input_series:
-      - { series: 'muster_shard_group_shards{job="muster", instance="a", group="stopped", state="unowned"}', values: "4x8" }
-      - { series: 'muster_shard_group_stopped{job="muster", instance="a", group="stopped"}', values: "1x8" }
-      - { series: 'muster_shard_group_shards{job="muster", instance="a", group="crashed", state="unowned"}', values: "4x8" }
-      - { series: 'muster_shard_group_stopped{job="muster", instance="a", group="crashed"}', values: "0x8" }
-    promql_expr_test:
-      - expr: count by (alertname, group) (ALERTS{alertstate="firing"})
-        eval_time: 2m
-        exp_samples:
-          - { labels: '{alertname="MusterShardsUnowned", group="crashed"}', value: 1 }
-
-  - name: failing shards raise an alert only if the failures repeat
-    interval: 15s
-    input_series:
-      - { series: 'muster_shard_group_failing_shards{job="muster", instance="a", group="loop"}', values: "0 1x20" }
-      - { series: 'muster_shard_failures_total{job="muster", instance="b", group="loop", reason="error"}', values: "0+1x21" }
-      - { series: 'muster_shard_group_failing_shards{job="muster", instance="a", group="once"}', values: "0 4x20" }
-      - { series: 'muster_shard_failures_total{job="muster", instance="b", group="once", reason="error"}', values: "0 4x20" }
+      - { series: 'muster_shards_failing{job="muster", instance="a", group="loop"}', values: "_ 1x20" }
+      - { series: 'muster_shards_failing{job="muster", instance="a", group="once"}', values: "_ 4x4 stale" }
     promql_expr_test:
       - expr: count by (alertname, group) (max_over_time(ALERTS{alertstate="firing"}[5m]))
         eval_time: 5m

@@ -249,9 +249,7 @@ impl Shards {
             names.map_or_else(Default::default, |of| (of.0.to_string(), of.1.to_string()))
         });
         let deadline = resumes_until.and_then(|until| {
-            let leases = &mut self.recorder().leases;
-            let earlier = (leases.resume(&group, Some(&name)))
-                .or_else(|| leases.resume_shard(&group, owned.first()?.0))?;
+            let earlier = self.recorder().leases.resume(&group, Some(&name))?;
             Some(Deadline::resumed(until, &earlier))
         });
         let client = Client {

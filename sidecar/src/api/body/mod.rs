@@ -43,7 +43,7 @@ const TABLE_CHECK: Duration = Duration::from_millis(100);
 /// The body of a response.
 pub(crate) enum ResponseBody {
     Whole(Full<Bytes>),
-    Chunked(Chunked),
+    Chunked(Box<Chunked>),
     Events(Box<EventStream>),
     Attached(Box<AttachedBody>),
     Call(Box<CallBody>),
@@ -195,7 +195,7 @@ enum Position {
     /// Events were missed, so a snapshot must be sent once the member table is complete.
     Lost(Gap),
     /// Sending a snapshot, after which the stream continues after this sequence number.
-    Snapshot(MemberList, u64),
+    Snapshot(Box<MemberList>, u64),
 }
 
 impl EventStream {
@@ -265,7 +265,7 @@ impl EventStream {
                 Position::Lost(gap) => {
                     let (listing, cursor) =
                         MemberList::reset(&self.features, gap.as_str(), &self.types);
-                    self.position = Position::Snapshot(listing, cursor.seq);
+                    self.position = Position::Snapshot(Box::new(listing), cursor.seq);
                 }
                 Position::Snapshot(listing, then) => match listing.next_chunk() {
                     Some(piece) => return Some(piece),

@@ -1,8 +1,7 @@
 //! The `resume` value of an attachment, which a client sends back in `Muster-Resume`.
 //!
 //! It is a query string. Agents of different releases read each other's values, so unknown keys are
-//! ignored. The client library writes `member`, `owners`, `health` and `note` by itself if its
-//! agent is of release 0.2.
+//! ignored.
 
 use muster_client::percent_encoded;
 use muster_swim::{AppHealth, Attachment, Instance, LedgerHistory, Name, limits};

@@ -127,7 +127,6 @@ pub(super) fn failure(given: &shapes::Failure) -> Result<Failure> {
     }
 }
 
-/// This is a header, not a query parameter, so that agents before 0.3 ignore it.
 fn will_resume(headers: &HeaderMap, subject: &str) -> Result<bool> {
     match headers.get("muster-resume") {
         None => Ok(false),

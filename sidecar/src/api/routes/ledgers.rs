@@ -185,7 +185,6 @@ impl Handler {
     }
 }
 
-/// This is a header, not a query parameter, so that agents before 0.3 ignore it.
 fn is_owned_by_app(headers: &HeaderMap) -> Result<bool> {
     match headers.get("muster-owner") {
         None => Ok(false),

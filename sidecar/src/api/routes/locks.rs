@@ -87,7 +87,6 @@ impl Handler {
         options.stop_timeout = parameters.stop_timeout;
         options.answer_timeout = parameters.answer_timeout.unwrap_or_default();
         options.is_cron = parameters.cron;
-        // Other requests keep the code that they had in release 0.5.
         let drained = if options.is_cron {
             Kind::Drained
         } else {

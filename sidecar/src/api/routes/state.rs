@@ -121,7 +121,7 @@ impl Handler {
         if listing.is_done() {
             return Ok(whole(StatusCode::OK, "application/json", first.into()));
         }
-        let body = ResponseBody::Chunked(Chunked::new(first, listing));
+        let body = ResponseBody::Chunked(Box::new(Chunked::new(first, listing)));
         Ok(with_type(StatusCode::OK, "application/json", body))
     }
 

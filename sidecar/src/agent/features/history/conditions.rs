@@ -360,7 +360,7 @@ impl HistoryKeeper {
             .handle
             .read(|node| node.decides(self.handle.clock().now()));
         match need {
-            Need::Records | Need::Receipt | Need::Conditions => Answer::Done,
+            Need::Records | Need::Receipt => Answer::Done,
             Need::Page(_) | Need::Dismissal(_) if !is_leading => Answer::NotLeading,
             Need::Page(from) => Answer::Page(self.page(from.as_ref(), ROOM)),
             Need::Dismissal(id) => self.dismiss_here(id),

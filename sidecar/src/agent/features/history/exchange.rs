@@ -47,9 +47,6 @@ struct Request {
     /// What the sender wants instead of records.
     #[serde(default)]
     instead: Option<Need>,
-    /// Release 0.6 sends this in addition, and it then replaces `instead`.
-    #[serde(default)]
-    preferred: Option<Need>,
     /// The records that only the sender has.
     #[serde(default)]
     reports: Vec<String>,
@@ -86,8 +83,6 @@ pub(super) enum Need {
     Receipt,
     /// From the coordinator, like the following: one page of its problems.
     Page(Option<Rank>),
-    /// Release 0.6 sends this with a preferred need, so it is never answered.
-    Conditions,
     Dismissal(String),
 }
 
@@ -304,7 +299,6 @@ impl Voter {
                 .handle
                 .read(|node| recorder.witnessed(node.effective_settings())),
             instead,
-            preferred: None,
             clock: SenderClock::of(&reports),
             reports: reports.lines.into_iter().map(str::to_owned).collect(),
         });
@@ -366,8 +360,7 @@ fn respond(keeper: &HistoryKeeper, request: &[u8]) -> Option<String> {
         ..Page::default()
     };
     keeper.recorder().import(&reports, request.clock.now);
-    let need = request.preferred.or(request.instead);
-    let instead = need.map(|need| keeper.answer(&need));
+    let instead = request.instead.map(|need| keeper.answer(&need));
     let (recorder, run) = (
         keeper.recorder(),
         keeper.handle.log().borrow().cursor().origin,

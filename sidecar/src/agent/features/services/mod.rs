@@ -86,7 +86,6 @@ pub(crate) enum ServiceFailure {
     Command(#[from] CommandError),
     #[error(transparent)]
     Service(#[from] ServiceError),
-    // The wrappers of release 0.5 recognize it by the words after the address.
     #[error(
         "the check would connect to {0}, which is not an address of this host; let `muster attach` \
          run it, report its results with `check.reported`, add its subnet to the setting \
