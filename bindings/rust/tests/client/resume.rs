@@ -59,7 +59,7 @@ fn it_is_resumed_with_the_last_secret_and_lease_once_the_agent_is_ready() {
         "{requests:?}"
     );
     let resume = format!(
-        "POST /v1/locks/job?app=web&resume=two&until={} ",
+        "POST /v1/locks/job?app=web&cron=true&resume=two&until={} ",
         until + 2.5
     );
     assert!(

@@ -122,7 +122,11 @@ fn a_removal_is_answered_with_its_view() {
             (AskError::Stopped, 503, "stopping"),
         ] {
             let request = ask(&world.path, "DELETE", "/v1/members/n3", "", b"");
-            let text = error.to_string();
+            let mut text = error.to_string();
+            if kind == "still-alive" {
+                text +=
+                    ": stop it first, or remove it anyway with --force (`force=true` in the API)";
+            }
             let (reply, _) = world.coordinator.answered(request, Err(error.into())).await;
             assert_eq!(reply.status, status);
             assert_eq!(reply.problem(), (kind.to_owned(), text));

@@ -213,7 +213,7 @@ fn seed_without_a_port_gets_the_default_port() {
         ("[2001:db8::5]:7", "[2001:db8::5]:7"),
         ("db1:7", "db1:7"),
     ] {
-        let settings = load(&["--join", given], &[]).expect("a seed");
+        let settings = load(&["--join", given, "--bind", "127.0.0.1"], &[]).expect("a seed");
         assert_eq!(settings.seeds, [seed], "{given}");
     }
     // In an IPv6 address without brackets, the last group could also be a port.
