@@ -2,7 +2,7 @@
 # tests/lib/system.sh.
 #
 # The release comes from the history of the repository. Its examples are run by the tests that run today's, and
-# promised/ checks what those do not cover.
+# promised/ checks what those do not cover, and that the data directory of every release opens.
 
 # The user docs, as Git pathspecs. The two tests depend on the order of the code blocks in the manual, so they belong
 # to its version.
