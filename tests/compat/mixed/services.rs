@@ -1,4 +1,4 @@
-//! Services in a cluster with older members, which may not know them.
+//! Services in a cluster with members of the previous release.
 
 use muster_client::shapes::Registration;
 use muster_tests::Release;
@@ -36,11 +36,17 @@ pub(crate) fn among_older_members(old: &Release, new: &Release) {
             is_known.then_some(()).ok_or(format!("{app:?} {web:?}"))
         });
     }
-    let attached = client(coordinator).attach_service("db", &Registration::new(80));
-    let knows_services = client(coordinator).service("web", &[]).is_ok();
-    assert_eq!(
-        attached.is_ok(),
-        knows_services,
-        "an older agent must not ignore the port"
-    );
+    let _db = client(coordinator)
+        .attach_service("db", &registration)
+        .expect("an older agent accepts it too");
+    cluster.wait(TIMEOUT, "both releases list it", |_| {
+        for number in [coordinator, consumer] {
+            let db = client(number).service("db", &[]);
+            let db = db.map_err(|error| format!("n{number}: {error}"))?;
+            if db.endpoints.len() != 1 {
+                return Err(format!("n{number}: {db:?}"));
+            }
+        }
+        Ok(())
+    });
 }
