@@ -192,6 +192,7 @@ impl Run {
         self.upgrade_if_last(at);
         self.start(at);
         self.hosts[at].launch.seeds = seeds;
+        self.leadership.reinstalled = Some(at);
         let pid = self.hosts[at].pid;
         if dice.chance(0.5) {
             self.cluster.set_link(pid, false);
@@ -201,6 +202,7 @@ impl Run {
         self.within(secs(10), "it has a cluster", |run| {
             run.cluster.node(pid).mark().is_some()
         });
+        self.leadership.reinstalled = None;
         let running = lineage(&self.cluster, self.hosts[other].pid);
         assert_eq!(lineage(&self.cluster, pid), running, "a second cluster");
         self.settle();

@@ -173,6 +173,11 @@ fn the_long_grant_of_one_voter_does_not_make_a_failover_terminate_jobs() {
 }
 
 #[test]
+fn a_lock_stays_vacant_while_its_only_candidate_is_a_reinstalled_seed_without_a_link() {
+    run(392);
+}
+
+#[test]
 fn a_silent_member_does_not_make_the_restart_of_another_terminate_jobs() {
     // With seed 92, a stop that waits for the silent member outlasts a lease.
     for seed in seeds(120..160).into_iter().chain([92]) {

@@ -24,6 +24,8 @@ pub(super) struct Leadership {
     /// The last token whose holder got the notice of a move.
     pub(super) notified: Option<Token>,
     pub(super) drained: Option<usize>,
+    /// A reinstalled seed that its cluster has not reached yet. It must not get the lock.
+    pub(super) reinstalled: Option<usize>,
     last_held: Time,
     cron_due: Time,
     /// When the lease of a holder that was lost with its host has expired.
@@ -255,7 +257,8 @@ impl Run {
             .programs()
             .filter(|(_, of)| of.is_candidate() && of.options.ineligible.is_none())
             .map(|(at, _)| at);
-        all.filter(|at| self.is_running(*at) && self.leadership.drained != Some(*at))
+        let excluded = [self.leadership.drained, self.leadership.reinstalled];
+        all.filter(|at| self.is_running(*at) && !excluded.contains(&Some(*at)))
             .collect()
     }
 
